@@ -34,6 +34,13 @@ extension CommandInterpreter {
         return .administration(.readSnapshot(shard: arguments.text(3), slot: UInt64(slot), offset: UInt64(offset)))
     }
 
+    /// `DECREE CONFIG [text]`
+    func clusterFile(_ arguments: Arguments) throws(RequestError) -> Action {
+        guard arguments.count > 2 else { return .reply(.text(gateway.clusterFile)) }
+        guard arguments.count == 3 else { throw .syntax }
+        return .administration(.takeClusterFile(text: arguments.text(2)))
+    }
+
     /// `DECREE REPLICA ADD|REMOVE shard`
     func replica(_ arguments: Arguments) throws(RequestError) -> Action {
         if arguments.isWord(2, "ADD") { return .administration(.addReplica(shard: arguments.text(3))) }

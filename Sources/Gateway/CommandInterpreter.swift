@@ -164,7 +164,7 @@ final class CommandInterpreter {
         case .moduleList: .reply(.array([]))
         case .clusterMode: throw RequestError("ERR This instance has cluster support disabled")
         case .shutDown: throw RequestError("ERR clients can't stop a node: send SIGTERM to its process")
-        case .decreeConfiguration: .reply(.text(gateway.clusterFile))
+        case .decreeConfiguration: try clusterFile(arguments)
         case .decreeMembers:
             .administration(.setMembers(shard: arguments.text(2), nodes: (3..<arguments.count).map(arguments.text)))
         case .decreeReplica: try replica(arguments)

@@ -120,8 +120,8 @@ extension CommandTable {
             "decree", .container, arity: -2, [], .server, since: "7.2.0", "A container for Decree's own commands.",
             subcommands: [
                 .init(
-                    "decree|config", .decreeConfiguration, arity: 2, [.admin] + plain, .server, since: "7.2.0",
-                    "Returns the cluster file with which the node has started, for nodes that join."),
+                    "decree|config", .decreeConfiguration, arity: -2, [.admin] + plain, .server, since: "7.2.0",
+                    "Returns the cluster file with which the node has started; with a text, starts it again with that."),
                 help("decree", .server),
                 .init(
                     "decree|members", .decreeMembers, arity: -4, [.admin] + plain, .server, since: "7.2.0",

@@ -22,17 +22,37 @@ package struct NodeProcess {
     package func run() async throws(ExitFailure) {
         Surroundings.ignoreSignals()
         let log = NodeLog.make(node: nodeName, logSettings)
-        let stopping = StopSignals(includesEndOfInput: stopsWhenInputEnds)
+        let requests = ProcessRequests(includesEndOfInput: stopsWhenInputEnds)
         let manager = ServiceManager.ofThisProcess
+        var node = try await start(requests, manager, log)
+        while true {
+            switch await requests.next() {
+            case .stop(let reason):
+                log.notice("stopping: \(reason)")
+                manager?.sayStopping()
+                requests.endProcessOnNext()
+                await node.stop()
+                LineOutput.standardError.flush()
+                return
+            case .startAgain(let isReplaced):
+                log.notice("starts again with the new \(configurationPath)")
+                await node.stop()
+                do throws(ExitFailure) { node = try await start(requests, manager, log) } catch {
+                    guard isReplaced else { throw error }
+                    log.error("can't start with the new \(configurationPath), and goes back to the former one: \(error)")
+                    OwnClusterFile.putBack(configurationPath)
+                    node = try await start(requests, manager, log)
+                }
+            }
+        }
+    }
+
+    private func start(_ requests: ProcessRequests, _ manager: ServiceManager?, _ log: Logger) async throws(ExitFailure) -> RunningNode {
         manager?.say("opens its files in \(directory)")
         let node = try await RunningNode(
-            configurationPath: configurationPath, nodeName: nodeName, directory: directory, manager: manager, log: log)
+            configurationPath: configurationPath, nodeName: nodeName, directory: directory, manager: manager, log: log,
+            startAgain: requests.startAgain)
         if manager?.sayReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
-        let reason = await stopping.first()
-        log.notice("stopping: \(reason)")
-        manager?.sayStopping()
-        stopping.endProcessOnNext()
-        await node.stop()
-        LineOutput.standardError.flush()
+        return node
     }
 }

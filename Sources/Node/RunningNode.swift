@@ -18,9 +18,11 @@ package final class RunningNode: Sendable {
     private let log: Logger
     private let isStopped = Mutex(false)
 
-    /// `manager` is told which shards the node leads.
+    /// `manager` is told which shards the node leads. `startAgain` is called once the cluster file is another one, and has to stop this node and start it
+    /// again; it is told whether there was a former file to put back. Without it, the node refuses new files.
     package init(
-        configurationPath: String, nodeName: String, directory: String, manager: ServiceManager? = nil, log: Logger
+        configurationPath: String, nodeName: String, directory: String, manager: ServiceManager? = nil, log: Logger,
+        startAgain: (@Sendable (Bool) -> Void)? = nil
     ) async throws(ExitFailure) {
         let openFiles = OpenFiles.withRaisedLimit()
         let (cluster, node) = try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
@@ -38,12 +40,14 @@ package final class RunningNode: Sendable {
                 to \(usualMax)
                 """)
         }
+        let file = OwnClusterFile(
+            text: (try? FileText.read(configurationPath)) ?? "", path: configurationPath, nodeName: nodeName, directory: directory,
+            cluster: cluster, startAgain: startAgain)
         let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name))
         do {
             runtime = try await .start(
                 cluster: cluster, node: node, storage: storage, disk: disk, mailbox: mailbox, clientsMax: clientsMax,
-                encryption: access.encryption, users: users, clusterFile: (try? FileText.read(configurationPath)) ?? "", manager: manager,
-                log: log)
+                encryption: access.encryption, users: users, file: file, manager: manager, log: log)
         } catch {
             storage.close()
             throw .unavailable("\(error)")

@@ -19,6 +19,8 @@ package enum AdministrationRequest: Hashable, Sendable {
     case removeReplica(shard: String)
     /// Moves the keys of a shard there from the one that has had them. Answered by `done` once they are there, and by `progress` until then.
     case takeKeys(shard: String)
+    /// Starts this node again with another cluster file. Answered by `done` before it begins.
+    case takeClusterFile(text: String)
 }
 
 /// An `AdministrationRequest` whose shard and node have been found.
@@ -31,11 +33,12 @@ package enum ShardTask: Hashable, Sendable {
     case giveKeys(to: ShardID)
 }
 
-/// Makes and removes replicas of a node. Each completion is called once, on the caller's thread.
-package protocol ReplicaHost: AnyObject {
+/// What an operator can change of a node while it runs. Each completion is called once, on the caller's thread.
+package protocol NodeHost: AnyObject {
     /// `ordinal` is the shard's place in the cluster.
     func addReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
+    func takeClusterFile(_ text: String, completion: @escaping (AdministrationReply) -> Void)
 }
 
 package enum AdministrationReply: Hashable, Sendable {
@@ -72,6 +75,7 @@ extension Router {
                 administer(source, cluster.shards[source].name, .giveKeys(to: id), completion)
             }
         case .addReplica(let shard): withOrdinal(of: shard, completion) { host?.addReplica(ofShard: $0, completion: completion) }
+        case .takeClusterFile(let text): host?.takeClusterFile(text, completion: completion)
         case .removeReplica(let shard): withOrdinal(of: shard, completion) { host?.removeReplica(ofShard: $0, completion: completion) }
         }
     }

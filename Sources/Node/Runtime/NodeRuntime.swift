@@ -26,7 +26,7 @@ final class NodeRuntime {
 
     init(
         cluster: ClusterDescription, node: NodeDescription, storage: NodeStorage, disk: DiskUsage, mailbox: StorageMailbox,
-        clientsMax: Int, encryption: Encryption?, users: Users, clusterFile: String, manager: ServiceManager?, eventLoop: any EventLoop,
+        clientsMax: Int, encryption: Encryption?, users: Users, file: OwnClusterFile, manager: ServiceManager?, eventLoop: any EventLoop,
         log: Logger
     ) {
         let shards = NodeShards(cluster, mailbox)
@@ -40,7 +40,7 @@ final class NodeRuntime {
                 log: { log.notice("\($0)") }))
         host = ShardHost(
             cluster: cluster, node: node, storage: storage, shards: shards, transport: transport, scripts: scripts, roleStatus: roleStatus,
-            eventLoop: eventLoop, log: log)
+            file: file, eventLoop: eventLoop, log: log)
         let describer = StatusSource(cluster: cluster, node: node, shards: shards, disk: disk, transport: transport)
         let router = Router(
             cluster: cluster, shards: host.makeAll(), describer: describer, random: { UInt64.random(in: .min ... .max) },
@@ -57,7 +57,7 @@ final class NodeRuntime {
             version: Version.text, wallClockMicroseconds: WallClock.microseconds, scriptEngine: scripts,
             broadcast: { [unowned transport] in transport.send($0) })
         gateway.use(users)
-        gateway.clusterFile = clusterFile
+        gateway.clusterFile = file.text
         describer.gateway = gateway
         shards.gateway = gateway
         self.describer = describer

@@ -23,14 +23,14 @@ struct NodeRuntimeHandle: Sendable {
     /// Throws if a port can't be opened.
     static func start(
         cluster: ClusterDescription, node: NodeDescription, storage: NodeStorage, disk: DiskUsage, mailbox: StorageMailbox, clientsMax: Int,
-        encryption: Encryption?, users: Users, clusterFile: String, manager: ServiceManager?, log: Logger
+        encryption: Encryption?, users: Users, file: OwnClusterFile, manager: ServiceManager?, log: Logger
     ) async throws -> NodeRuntimeHandle {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let eventLoop = group.next()
         let runtime = try await eventLoop.submit {
             let runtime = NodeRuntime(
                 cluster: cluster, node: node, storage: storage, disk: disk, mailbox: mailbox,
-                clientsMax: clientsMax, encryption: encryption, users: users, clusterFile: clusterFile, manager: manager,
+                clientsMax: clientsMax, encryption: encryption, users: users, file: file, manager: manager,
                 eventLoop: eventLoop, log: log)
             return NIOLoopBound(runtime, eventLoop: eventLoop)
         }.get()

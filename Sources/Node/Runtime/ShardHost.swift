@@ -1,3 +1,4 @@
+import Foundation
 import Gateway
 import Logging
 import NIOCore
@@ -16,6 +17,7 @@ final class ShardHost {
     private let transport: PeerTransport
     private let scripts: ScriptEngine
     private let roleStatus: RoleStatus?
+    private let file: OwnClusterFile
     private let eventLoop: any EventLoop
     private let alarm: LoopAlarm
     private let elections = ElectionTurns()
@@ -33,7 +35,7 @@ final class ShardHost {
 
     init(
         cluster: ClusterDescription, node: NodeDescription, storage: NodeStorage, shards: NodeShards, transport: PeerTransport,
-        scripts: ScriptEngine, roleStatus: RoleStatus?, eventLoop: any EventLoop, log: Logger
+        scripts: ScriptEngine, roleStatus: RoleStatus?, file: OwnClusterFile, eventLoop: any EventLoop, log: Logger
     ) {
         self.cluster = cluster
         self.node = node
@@ -42,6 +44,7 @@ final class ShardHost {
         self.transport = transport
         self.scripts = scripts
         self.roleStatus = roleStatus
+        self.file = file
         self.eventLoop = eventLoop
         self.log = log
         alarm = LoopAlarm(eventLoop: eventLoop)
@@ -107,7 +110,7 @@ final class ShardHost {
     }
 }
 
-extension ShardHost: ReplicaHost {
+extension ShardHost: NodeHost {
     func addReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         guard shards.server(ordinal) == nil else { return completion(.done) }
         guard begin(ordinal, completion) else { return }
@@ -161,6 +164,15 @@ extension ShardHost: ReplicaHost {
             NodeLog.of(cluster.shards[ordinal].name, log).notice("the replica has been removed, with its files: the group does without it")
             end(ordinal, .done)
         case .failure(let error): end(ordinal, .refused("ERR \(error)"))
+        }
+    }
+
+    func takeClusterFile(_ text: String, completion: @escaping (AdministrationReply) -> Void) {
+        let answer = NIOLoopBound(completion, eventLoop: eventLoop)
+        Thread.detachNewThread { [file, eventLoop] in
+            var reply = AdministrationReply.done
+            do throws(ExitFailure) { try file.replace(with: text) } catch { reply = .refused("ERR \(error)") }
+            eventLoop.execute { [reply] in answer.value(reply) }
         }
     }
 

@@ -39,7 +39,7 @@ package final class Router: CommandService {
     /// The same, each by itself.
     private var plainShards: [any CommandExecutor]
     /// Nil where a node's replicas stay as they are.
-    package weak var host: (any ReplicaHost)?
+    package weak var host: (any NodeHost)?
     private var reportsChanges = false
     let random: () -> UInt64
     private let describer: any NodeDescriber
