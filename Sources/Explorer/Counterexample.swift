@@ -90,9 +90,9 @@ extension Exploration {
 
     private func sent(_ turn: Turn) -> [String] {
         var said: [(text: String, to: [String])] = []
-        for envelope in turn.envelopes {
-            let text = envelope.message.text
-            let receiver = "\(envelope.to.node)"
+        for packet in turn.packets {
+            let text = packet.text
+            let receiver = "n\(packet.receiver + 1)"
             if let index = said.firstIndex(where: { $0.text == text }) {
                 said[index].to.append(receiver)
             } else {

@@ -5,6 +5,8 @@ enum Event: Hashable, Sendable {
     /// The replica's election timeout ends, without leader contact or during its own candidacy.
     case timeOut
     case heartbeat
+    /// The heartbeat for the quiescent groups of the replica's node is due.
+    case nodeHeartbeat
     case command
     /// The first writes that wait are synced, as many as this number says.
     case sync(Int)

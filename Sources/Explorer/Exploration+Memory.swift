@@ -5,7 +5,7 @@ extension Exploration {
     func remember(_ turn: Turn, _ event: Event) throws -> ReplicaState {
         var state = turn.state
         if case .restart = event { endLife(&state) }
-        if case .receive(let message) = event { forgetLost(&state, vocabulary.messages[message]) }
+        if case .receive(let message) = event, let envelope = vocabulary.messages[message].envelope { forgetLost(&state, envelope) }
         for write in turn.synced {
             for row in write.entries { state.votes |= try vocabulary.bit(of: row) }
         }
@@ -13,14 +13,16 @@ extension Exploration {
             try claim(state.ledger.rows(from: Slot(1), through: slot), &state)
         }
         try claim(turn.applied, &state)
-        for envelope in turn.envelopes where !deaf.contains(Int(envelope.to.node.rawValue) - 1) {
-            let number = vocabulary.number(of: envelope)
+        for packet in turn.packets where !deaf.contains(packet.receiver) {
+            let number = vocabulary.number(of: packet)
             let place = state.sent.firstIndex { $0 >= number } ?? state.sent.count
             if place < state.sent.count, state.sent[place] == number { continue }
-            try judge(envelope, &state)
-            if scenario.losesRefusals, envelope.message.isRefusal { continue }
-            // All replicas know of this start already.
-            if scenario.restartsAreKnown, case .introduction = envelope.message { continue }
+            if let envelope = packet.envelope {
+                try judge(envelope, &state)
+                if scenario.losesRefusals, envelope.message.isRefusal { continue }
+                // All replicas know of this start already.
+                if scenario.restartsAreKnown, case .introduction = envelope.message { continue }
+            }
             state.sent.insert(number, at: place)
         }
         if let read = turn.served, let seen = read.seen, seen < read.required {
@@ -32,7 +34,9 @@ extension Exploration {
 
     private func endLife(_ state: inout ReplicaState) {
         for number in state.sent {
-            if case .prepare(let message) = vocabulary.messages[Int(number)].message { state.stood = max(state.stood, message.ballot) }
+            if case .prepare(let message)? = vocabulary.messages[Int(number)].envelope?.message {
+                state.stood = max(state.stood, message.ballot)
+            }
         }
         // No replica accepts messages of an earlier process any more.
         if scenario.restartsAreKnown { state.sent = [] }
@@ -43,7 +47,7 @@ extension Exploration {
     private func forgetLost(_ state: inout ReplicaState, _ envelope: Envelope) {
         guard scenario.restartsAreKnown, case .introduction = envelope.message else { return }
         state.sent.removeAll { number in
-            let receiver = vocabulary.messages[Int(number)].to
+            guard let receiver = vocabulary.messages[Int(number)].envelope?.to else { return false }
             return receiver.node == envelope.from.node && receiver.boot != envelope.from.boot
         }
     }

@@ -14,13 +14,15 @@ extension Exploration {
             case .prepare(let candidates): try stand(candidates, &world)
             case .settle(let nodes): try settle(nodes, &world)
             case .loseAll: try change(&world) { state, _ in state.sent = [] }
+            case .loseSent(let nodes):
+                try change(&world) { state, _ in if nodes.contains(Int(state.group.identity.node.rawValue) - 1) { state.sent = [] } }
             case .loseProposals:
                 try change(&world) { state, vocabulary in
-                    state.sent.removeAll { !vocabulary.messages[Int($0)].message.standsOrKeepsLease }
+                    state.sent.removeAll { vocabulary.messages[Int($0)].envelope?.message.standsOrKeepsLease == false }
                 }
             case .losePreVotes:
                 try change(&world) { state, vocabulary in
-                    state.sent.removeAll { vocabulary.messages[Int($0)].message.isOfPreVote }
+                    state.sent.removeAll { vocabulary.messages[Int($0)].envelope?.message.isOfPreVote ?? false }
                 }
             case .timePasses: world = world.at(time: world.time + 1)
             case .budgetsRefill: try change(&world) { state, _ in state.refill() }
@@ -28,7 +30,7 @@ extension Exploration {
         }
         deaf = scenario.deaf
         try change(&world) { state, vocabulary in
-            state.sent.removeAll { scenario.deaf.contains(Int(vocabulary.messages[Int($0)].to.node.rawValue) - 1) }
+            state.sent.removeAll { scenario.deaf.contains(vocabulary.messages[Int($0)].receiver) }
         }
         return world
     }
@@ -69,7 +71,7 @@ extension Exploration {
                 while let event = scenario.chores(of: tables[node].states[world[node]]) { try happen(event, node, &world) }
                 for sender in nodes where sender != node {
                     for message in tables[sender].states[world[sender]].sent
-                    where Int(vocabulary.messages[Int(message)].to.node.rawValue) - 1 == node && !heard.contains(message) {
+                    where vocabulary.messages[Int(message)].receiver == node && !heard.contains(message) {
                         heard.insert(message)
                         isQuiet = false
                         try happen(.receive(Int(message)), node, &world)

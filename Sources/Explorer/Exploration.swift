@@ -139,7 +139,7 @@ package final class Exploration {
 
     private func introduction(from node: Int, to other: Int, _ lives: [Int]) -> Int32 {
         let message = scenario.introduction(of: scenario.life(lives[0], of: node), to: scenario.life(lives[1], of: other))
-        let number = vocabulary.number(of: message)
+        let number = vocabulary.number(of: .group(message))
         let place = vocabulary.places[Int(number)]
         introductions[[node, other] + lives] = place
         return place

@@ -3,6 +3,8 @@ import Paxos
 /// One replica: its core, its disk, what is pending, and what must be remembered of it to judge the whole group.
 struct ReplicaState: Hashable {
     var group: Group
+    /// Nil where no group becomes quiescent.
+    var leases: NodeLeases?
     var ledger = DurableLedger()
     /// The writes that are given out and not synced, in order. Their numbers count from the last synced one on.
     var pending: [LedgerWrite] = []
@@ -54,7 +56,10 @@ struct ReplicaState: Hashable {
         var isConfirming = false
     }
 
-    init(group: Group) { self.group = group }
+    init(group: Group, leases: NodeLeases?) {
+        self.group = group
+        self.leases = leases
+    }
 
     var restarts: Int { Int(group.identity.boot.rawValue) - 1 }
     var table: Slot { group.appliedUpTo }

@@ -53,7 +53,7 @@ final class ReplicaTable {
                     && Int(state.reads) < scenario.readsMax[node]))
         var outgoing = Array(repeating: [Int32](), count: Scenario.nodeCount)
         for message in state.sent {
-            outgoing[Int(vocabulary.messages[Int(message)].to.node.rawValue) - 1].append(vocabulary.places[Int(message)])
+            outgoing[vocabulary.messages[Int(message)].receiver].append(vocabulary.places[Int(message)])
         }
         self.outgoing += outgoing
         own += Array(repeating: nil, count: times)

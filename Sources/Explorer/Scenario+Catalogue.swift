@@ -4,7 +4,7 @@ import Paxos
 extension Scenario {
     package static let all =
         [oneLeader, twoLeaders, preVote, refusals, slowLeader, slowDisks] + [restart, restartLeader, recovery, catchUp]
-        + [lease, leaseRestart, quorumReads, newLeaderReads, handover] + [fewerMembers]
+        + [lease, leaseRestart, quorumReads, newLeaderReads, handover] + [nodeLease, nodeLeaseRestart, nodeLeaseAgain] + [fewerMembers]
 
     package static func named(_ name: String) -> Scenario? { all.first { $0.name == name } }
 
@@ -105,6 +105,30 @@ extension Scenario {
         name: "handover", summary: "n1 leads, has a lease, is read, and gives leadership away",
         settings: .leased, timeOutsMax: nobody, commandsMax: nobody, heartbeatsMax: [1, 0, 0], readsMax: [1, 0, 0],
         handoversMax: [1, 0, 0], disks: quick, times: 2...3, losesRefusals: true, opening: leading)
+
+    // MARK: Leases between nodes
+
+    /// n1 leads, and is quiescent together with n3. Only n2's `prepare` is on its way. The first heartbeat tells n1 that n3 is current.
+    private static let quiescent =
+        [Opening.prepare([0, 1]), .losePreVotes] + exchange + [.happens(.heartbeat, at: 0)] + exchange + [.happens(.heartbeat, at: 0)]
+        + exchange + [.budgetsRefill]
+    private static let exchange = [Opening.settle([0, 2]), .loseSent(by: [0, 2])]
+
+    static let nodeLease = Scenario(
+        name: "node-lease",
+        summary: "n1 and n3 are quiescent, their nodes renew the lease, n1 is read; n2's prepare is on its way all the time",
+        settings: .quiescent, timeOutsMax: nobody, commandsMax: nobody, readsMax: [1, 0, 0], disks: quick, times: 2...5,
+        losesRefusals: true, opening: quiescent)
+
+    static let nodeLeaseRestart = Scenario(
+        name: "node-lease-restart", summary: "n1 and n3 are quiescent, n1 is read; n3 crashes once; n2 has a ballot, and asks for promises",
+        settings: .quiescent, timeOutsMax: [0, 1, 0], commandsMax: nobody, readsMax: [1, 0, 0], restartsMax: [0, 0, 1], restartsInAllMax: 1,
+        restartsAreKnown: true, disks: quick, times: 2...4, losesRefusals: true, opening: quiescent)
+
+    static let nodeLeaseAgain = Scenario(
+        name: "node-lease-again", summary: "n1 and n3 are quiescent, n2's prepare wakes either, n1 offers quiescence again and is read",
+        settings: .quiescent, timeOutsMax: nobody, commandsMax: nobody, heartbeatsMax: [1, 0, 0], readsMax: [1, 0, 0], disks: quick,
+        times: 2...4, losesRefusals: true, opening: quiescent)
 
     // MARK: Members
 

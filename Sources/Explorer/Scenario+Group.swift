@@ -22,17 +22,22 @@ extension Scenario {
         return Envelope(from: other, to: replica, configuration: 1, message: .introduction(message))
     }
 
+    func leases(of replica: ReplicaIdentity) -> NodeLeases? {
+        settings.idleAfter < .zero ? NodeLeases(process: replica.boot.rawValue, settings: settings) : nil
+    }
+
     /// The replicas of a group that has just been bootstrapped. Each knows the others' lives.
     func firstStates() -> [ReplicaState] {
         members.indices.map { node in
             let replica = life(1, of: node)
+            let leases = leases(of: replica)
             var group = Group(
                 state: DurableLedger().state(of: replica, in: self, appliedUpTo: .none), appliedUpTo: .none, firstMembers: members,
-                preferredLeader: nil, settings: settings, at: .zero)
+                preferredLeader: nil, settings: settings, ticket: leases?.ticket(0), at: .zero)
             for other in members.indices where other != node {
                 _ = group.step(.received(introduction(of: life(1, of: other), to: replica)), at: .zero)
             }
-            return ReplicaState(group: group)
+            return ReplicaState(group: group, leases: leases)
         }
     }
 }

@@ -59,6 +59,7 @@ package struct Scenario: Sendable {
         case settle([Int])
         /// No message that was sent so far will arrive.
         case loseAll
+        case loseSent(by: [Int])
         case losePreVotes
         /// Of the messages sent so far, only those that ask for promises or keep the lease may still arrive.
         case loseProposals
@@ -82,6 +83,14 @@ extension Settings {
     static var leased: Settings {
         var settings = bounded
         settings.lease = TimeSpan(nanoseconds: Scenario.unit)
+        return settings
+    }
+
+    /// Settings under which a group is idle at once. The lease lasts two units of time, so that the next unit can renew it.
+    static var quiescent: Settings {
+        var settings = bounded
+        settings.lease = TimeSpan(nanoseconds: 2 * Scenario.unit - 1)
+        settings.idleAfter = TimeSpan(nanoseconds: -1)
         return settings
     }
 

@@ -5,6 +5,7 @@ extension Event {
         switch self {
         case .timeOut: return "times out"
         case .heartbeat: return "shows its life"
+        case .nodeHeartbeat: return "renews the leases of its quiescent groups"
         case .command: return "takes a command"
         case .sync: return "syncs"
         case .apply: return "applies"
@@ -16,9 +17,8 @@ extension Event {
         case .handover: return "shall give leadership away"
         case .membersWanted: return "is asked for the next members"
         case .receive(let number):
-            let envelope = vocabulary.messages[number]
-            return "receives from \(envelope.from.node)" + (envelope.from.boot.rawValue > 1 ? " (boot \(envelope.from.boot.rawValue))" : "")
-                + " \(envelope.message.text)"
+            let packet = vocabulary.messages[number]
+            return "receives from \(packet.senderText) \(packet.text)"
         }
     }
 }

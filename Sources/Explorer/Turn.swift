@@ -4,7 +4,7 @@ import Paxos
 struct Turn {
     private(set) var state: ReplicaState
     /// Sent in this turn.
-    private(set) var envelopes: [Envelope] = []
+    private(set) var packets: [Packet] = []
     /// Made durable in this turn.
     private(set) var synced: [LedgerWrite] = []
     /// Applied in this turn, and so taken for chosen.
@@ -19,14 +19,15 @@ struct Turn {
         now = Instant(nanoseconds: Int64(time) * Scenario.unit)
     }
 
-    mutating func carryOut(_ event: Event, message: Envelope? = nil) throws(Violation) {
+    mutating func carryOut(_ event: Event, message: Packet? = nil) throws(Violation) {
         switch event {
         case .timeOut:
             try step(.ticked(random: 0))
-            if !envelopes.isEmpty { state.timeOuts += 1 }
+            if !packets.isEmpty { state.timeOuts += 1 }
         case .heartbeat:
             state.heartbeats += 1
             try step(.ticked(random: 0))
+        case .nodeHeartbeat: send(state.leases?.tick(at: now))
         case .command:
             state.commands += 1
             let node = state.group.identity.node.rawValue
@@ -48,9 +49,20 @@ struct Turn {
             state.changes += 1
             try step(.membersWanted((scenario.nextMembers ?? []).map { scenario.members[$0] }))
         case .receive:
-            guard let message else { return }
-            handle(message.message)
-            try step(.received(message))
+            switch message {
+            case .group(let envelope):
+                handle(envelope.message)
+                try step(.received(envelope))
+            case .node(let message, let sender, _): send(state.leases?.received(message, from: sender, at: now))
+            case nil: break
+            }
+        }
+    }
+
+    /// No group is woken, since safety must not depend on that. Other messages wake it at any time.
+    private mutating func send(_ output: NodeLeases.Output?) {
+        for (message, receiver) in output?.messages ?? [] {
+            packets.append(.node(message.withoutProbes, from: state.group.identity.node, to: receiver))
         }
     }
 
@@ -66,7 +78,11 @@ struct Turn {
 
     private mutating func step(_ input: Input) throws(Violation) {
         let promised = state.group.promised
+        var leases = state.leases
+        leases?.remove(&state.group)
         let output = state.group.step(input, at: now)
+        leases?.add(state.group)
+        state.leases = leases
         guard state.group.promised >= promised else {
             throw Violation(property: "a promise moved back from \(promised) to \(state.group.promised)")
         }
@@ -75,7 +91,7 @@ struct Turn {
                 throw Violation(property: "a replica that lost nothing is no member: \(reason)")
             }
         }
-        for envelope in output.messages { envelopes.append(envelope.withoutProbes) }
+        for envelope in output.messages { packets.append(.group(envelope.withoutProbes)) }
         if let write = output.write { state.pending.append(write) }
         renumber()
         // A request that is repeated while it waits has the same answer, so it is kept once.
@@ -118,9 +134,10 @@ struct Turn {
         state.read = nil
         state.heard = nil
         let identity = ReplicaIdentity(node: old.node, incarnation: old.incarnation, boot: Boot(rawValue: old.boot.rawValue + 1))
+        state.leases = scenario.leases(of: identity)
         state.group = Group(
             state: state.ledger.state(of: identity, in: scenario, appliedUpTo: table), appliedUpTo: table,
-            firstMembers: scenario.members, preferredLeader: nil, settings: scenario.settings, at: now)
+            firstMembers: scenario.members, preferredLeader: nil, settings: scenario.settings, ticket: state.leases?.ticket(0), at: now)
         guard state.group.promised >= state.ledger.promise else {
             throw Violation(property: "a later life has forgotten the promise of \(state.ledger.promise)")
         }
@@ -147,6 +164,7 @@ extension Turn {
 
     private mutating func tableAnswers() throws(Violation) {
         guard let read = state.read else { return }
+        if let leases = state.leases { leases.update(&state.group) }
         if state.group.leads == read.ballot, state.group.leaseHolds(at: now) { return serve(read) }
         state.read?.isConfirming = true
         try step(.confirmationWanted)
@@ -187,19 +205,31 @@ extension Envelope {
                 .heartbeat(
                     Heartbeat(
                         ballot: message.ballot, ballotFirst: message.ballotFirst, chosenUpTo: message.chosenUpTo, sentAt: message.sentAt,
-                        lease: message.lease, lastAcknowledged: message.lastAcknowledged, answeredProbe: nil)))
+                        lease: message.lease, lastAcknowledged: message.lastAcknowledged, answeredProbe: nil,
+                        quiescenceOffer: message.quiescenceOffer)))
         case .heartbeatReply(let message):
             saying(
                 .heartbeatReply(
                     HeartbeatReply(
                         ballot: message.ballot, sentAt: message.sentAt, acknowledgement: message.acknowledgement,
                         chosenUpTo: message.chosenUpTo,
-                        appliedUpTo: message.appliedUpTo, probe: .zero)))
+                        appliedUpTo: message.appliedUpTo, probe: .zero, isQuiescent: message.isQuiescent)))
         default: self
         }
     }
 
     private func saying(_ message: Message) -> Envelope {
         Envelope(from: from, to: to, configuration: configuration, message: message)
+    }
+}
+
+extension NodeMessage {
+    fileprivate var withoutProbes: NodeMessage {
+        switch self {
+        case .heartbeat(let message):
+            .heartbeat(NodeHeartbeat(sentAt: message.sentAt, lease: message.lease, groups: message.groups, answeredProbe: nil))
+        case .reply(let message):
+            .reply(NodeHeartbeatReply(sentAt: message.sentAt, groups: message.groups, probe: ProcessTime(process: 0, instant: .zero)))
+        }
     }
 }

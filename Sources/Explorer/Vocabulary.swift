@@ -32,7 +32,7 @@ struct Vocabulary {
         var votes: UInt64
     }
 
-    private(set) var messages = Interner<Envelope>()
+    private(set) var messages = Interner<Packet>()
     private(set) var votes = Interner<Vote>()
     private(set) var values = Interner<Value>()
     /// By vote: the value's bit.
@@ -50,10 +50,10 @@ struct Vocabulary {
 
     init(alpha: Int) { self.alpha = alpha }
 
-    mutating func number(of envelope: Envelope) -> Int32 {
-        let (number, isNew) = messages.number(of: envelope)
+    mutating func number(of packet: Packet) -> Int32 {
+        let (number, isNew) = messages.number(of: packet)
         if isNew {
-            let receiver = Int(envelope.to.node.rawValue) - 1
+            let receiver = packet.receiver
             places.append(Int32(inboxes[receiver].count))
             inboxes[receiver].append(Int32(number))
         }

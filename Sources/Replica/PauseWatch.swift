@@ -15,7 +15,7 @@ struct PauseWatch {
     /// How far the two clocks may drift apart without a pause, relative to the time between two looks.
     private static let driftPerMille: Int64 = 20
 
-    mutating func hasNoticed(_ timing: any TimingPort) -> Bool {
+    mutating func hasNoticed(_ timing: any Clocks) -> Bool {
         var look = Self.look(timing)
         defer { last = look }
         guard let last else { return false }
@@ -29,7 +29,7 @@ struct PauseWatch {
         return look.lead - last.lead > Self.leastPause + drift
     }
 
-    private static func look(_ timing: any TimingPort) -> Look {
+    private static func look(_ timing: any Clocks) -> Look {
         let now = timing.now
         return Look(now: now, lead: Int64(clamping: timing.stamp.rawValue) &* 1_000_000 &- now.nanoseconds)
     }

@@ -203,11 +203,15 @@ package protocol NetworkPort: AnyObject {
     func flush()
 }
 
-/// Time, random numbers and turns, supplied from outside.
-package protocol TimingPort: AnyObject {
+/// The two clocks of a machine.
+package protocol Clocks: AnyObject {
     var now: Instant { get }
     /// The wall clock.
     var stamp: Stamp { get }
+}
+
+/// Time, random numbers and turns, supplied from outside.
+package protocol TimingPort: Clocks {
     func random() -> UInt64
     /// Asks for one `endTurn()` after everything that is ready now has been handed over. Further calls before that change nothing.
     func requestTurn()

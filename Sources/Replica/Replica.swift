@@ -17,6 +17,7 @@ final class Replica {
     let table: any TablePort
     let timing: any TimingPort
     private let elections: ElectionTurns
+    private let leases: SharedLeases
     /// When the group last had a leader, or this replica began.
     private var ledAt: Instant
     private let send: (Envelope) -> Void
@@ -48,7 +49,8 @@ final class Replica {
     private let compaction: CompactionPolicy
     private var catchUpCost = CatchUpCost()
     private var pacing = ProposalPacing()
-    private var pauses = PauseWatch()
+    /// The pauses of the machine that the group has been told of.
+    private var pauseCount = 0
     var clock = GroupClock()
     var expiry = KeyExpiry()
     /// When the last command of a client came.
@@ -70,7 +72,7 @@ final class Replica {
 
     init(
         group: Group, compactedUpTo: Slot, stalenessMax: TimeSpan, limits: ShardLimits, ledger: any LedgerPort, table: any TablePort,
-        timing: any TimingPort, elections: ElectionTurns,
+        timing: any TimingPort, elections: ElectionTurns, leases: SharedLeases,
         send: @escaping (Envelope) -> Void, flush: @escaping () -> Void, answer: @escaping (ReplicaAnswer) -> Void
     ) {
         self.group = group
@@ -85,6 +87,7 @@ final class Replica {
         self.table = table
         self.timing = timing
         self.elections = elections
+        self.leases = leases
         ledAt = timing.now
         self.send = send
         self.flush = flush
@@ -119,6 +122,15 @@ final class Replica {
     }
 
     func handOver() { step(.handoverWanted) }
+
+    func wake() { step(.wakeWanted) }
+
+    /// Before the lease of a quiescent group, or the age of its table, is asked for.
+    func updateLease() {
+        guard status.isQuiescent else { return }
+        leases.update(&group)
+        knownReadStatus = nil
+    }
 
     func streamsChanged(with nodes: [NodeID]) { step(.streamsChanged(with: nodes)) }
 
@@ -257,6 +269,7 @@ final class Replica {
         case .pendingQueries(let queries): reads.areToBePostponed(queries)
         case .expiry(let report): heard(report)
         case .answers(let outcomes):
+            updateLease()
             watchClocks()
             for outcome in outcomes {
                 if case .failed(.expiryPending) = outcome { postpone(reads.takeRead()) } else { finish(reads.takeRead(), outcome) }
@@ -309,7 +322,9 @@ final class Replica {
 
     /// Before a lease, or the age of the table, is relied on.
     private func watchClocks() {
-        guard pauses.hasNoticed(timing) else { return }
+        let count = leases.pauseCount(timing)
+        guard count != pauseCount else { return }
+        pauseCount = count
         clock.forget()
         step(.pauseNoticed)
     }
@@ -356,7 +371,9 @@ final class Replica {
     }
 
     @discardableResult private func step(_ input: Input) -> [Notice] {
+        if status.isQuiescent { leases.remove(&group) }
         let output = group.step(input, at: timing.now)
+        if output.status.isQuiescent { leases.add(group) }
         elections.changed(from: status.isCandidate, to: output.status.isCandidate)
         if let leader = output.status.leader {
             ledAt = timing.now
@@ -463,26 +480,4 @@ final class Replica {
         knownReadStatus = status
         return status
     }
-}
-
-/// What a replica wants from the shard that it belongs to.
-enum ReplicaRequest {
-    /// To be passed on to whoever watches the shard.
-    case notice(Notice)
-    case snapshot(SnapshotNeed)
-    /// The size of a snapshot at this slot or above decides how peers catch up.
-    case weighing(atLeast: Slot)
-    /// The leader compares the hashes of all tables.
-    case tellHash(TableHash)
-    /// Nil if any key may have changed.
-    case keysChanged(KeyChanges?)
-}
-
-/// What a replica has to say to a shard's clients, here or on another node.
-enum ReplicaAnswer {
-    case applied(AppliedCommand, isLeader: Bool)
-    case refused(NodeID, SessionID, UInt64, Refusal)
-    case read(Reader, Outcome)
-    case readStale(Reader)
-    case readRefused(Reader, Refusal)
 }

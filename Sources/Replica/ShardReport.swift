@@ -31,6 +31,7 @@ package struct ShardReport: Hashable, Sendable {
     /// First members that have not made contact yet.
     package let awaited: [NodeID]
     package let holdsLease: Bool
+    package let isQuiescent: Bool
     package let isHandingOver: Bool
     /// The group does without this node, as far as the replica has heard.
     package let isDispensable: Bool
@@ -53,6 +54,7 @@ package struct ShardReport: Hashable, Sendable {
 
     init(_ replica: Replica, _ snapshots: SnapshotExchange, _ votes: TableHashVotes, _ keyMoves: [KeyMoveProgress], at now: Instant) {
         self.keyMoves = keyMoves
+        replica.updateLease()
         let group = replica.group
         role =
             switch group.stage {
@@ -75,6 +77,7 @@ package struct ShardReport: Hashable, Sendable {
         isConfigurationPending = group.isConfigurationPending
         awaited = group.awaitedMembers
         holdsLease = group.leaseHolds(at: now)
+        isQuiescent = replica.status.isQuiescent
         isHandingOver = group.isHandingOver
         isDispensable = group.isDispensable
         staleness = group.staleness(at: now)

@@ -83,12 +83,12 @@ package final class ShardServer {
 
     /// `recovered`, `appliedUpTo` and `rolledUpTo` are what `Storage` found when it opened the replica's directory. Before it answers
     /// anything, the table applies the ledger's rows up to `appliedUpTo`; it has already applied them up to `rolledUpTo`. No earlier
-    /// process of this node has run since `aloneSince`.
+    /// process of this node has run since `aloneSince`. The group can become quiescent if it has its node's `leases`, and its `ordinal` there.
     package init(
         settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, aloneSince: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
         snapshots: any SnapshotPort, procedures: (any ProcedurePort)? = nil, network: any NetworkPort, timing: any TimingPort,
-        elections: ElectionTurns = ElectionTurns()
+        elections: ElectionTurns = ElectionTurns(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
         procedurePort = procedures
         early = EarlyCommands(timing: timing, waitingMax: settings.limits.writesMax, timeMax: settings.cluster.requestTimeout)
@@ -104,10 +104,10 @@ package final class ShardServer {
             group: Group(
                 state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.firstMembers,
                 otherNodes: settings.otherNodes, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
-                random: timing.random(), aloneSince: aloneSince,
+                ticket: leases?.ticket(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
                 at: timing.now),
             compactedUpTo: recovered.compactedUpTo, stalenessMax: settings.cluster.stalenessMax, limits: settings.limits, ledger: ledger,
-            table: table, timing: timing, elections: elections,
+            table: table, timing: timing, elections: elections, leases: leases ?? SharedLeases(process: 0),
             send: { network.send($0, shard: shard) }, flush: { network.flush() }, answer: { loopback.answer?($0) })
         clients = ShardClients(settings, timing) { loopback.send($0, to: $1) }
         self.snapshots = SnapshotExchange(
@@ -141,6 +141,13 @@ package final class ShardServer {
     /// `nodes` are those with which this node has streams in both directions. Called at each change.
     package func streamsChanged(with nodes: [NodeID]) {
         replica.streamsChanged(with: nodes)
+        carryOutRequests()
+        timing.requestTurn()
+    }
+
+    /// The node's heartbeats do not stand for those of the group any more.
+    package func endQuiescence() {
+        replica.wake()
         carryOutRequests()
         timing.requestTurn()
     }

@@ -33,10 +33,14 @@ struct DatagramBatch {
         return settle(sectionAt: start)
     }
 
-    mutating func append(_ message: LinkMessage) -> Bool {
+    mutating func append(_ message: LinkMessage) -> Bool { append { $0.writeSection(message) } }
+
+    mutating func append(_ message: NodeMessage) -> Bool { append { $0.writeSection(message) } }
+
+    private mutating func append(section write: (inout ByteBuffer) -> Void) -> Bool {
         _ = open()
         let start = current.writerIndex
-        current.writeSection(message)
+        write(&current)
         return settle(sectionAt: start)
     }
 

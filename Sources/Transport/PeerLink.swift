@@ -77,6 +77,16 @@ final class PeerLink {
         }
     }
 
+    /// Drops the message while the peer is not known to speak a version that has it.
+    func send(_ message: NodeMessage) {
+        guard codec.version(for: peer) > WireVersion.first else { return }
+        if reachability?.isReachable == true, datagramAddress != nil, batch.append(message) {
+            messagesSentByDatagram += 1
+        } else {
+            connection?.send { bytes, _ in bytes.writeSection(message) }
+        }
+    }
+
     func send(_ body: ServiceMessage, shard: ShardID) {
         connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }

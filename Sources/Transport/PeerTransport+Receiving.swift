@@ -48,6 +48,9 @@ extension PeerTransport: DatagramDelegate {
         case .service(let body, let shard):
             link.countReceived(byDatagram: byDatagram)
             handlers.onService(body, link.peer, shard)
+        case .node(let message):
+            link.countReceived(byDatagram: byDatagram)
+            handlers.onNodeMessage(message, link.peer)
         case .broadcast(let message): handlers.onBroadcast(message, link.peer)
         case .link: break
         }

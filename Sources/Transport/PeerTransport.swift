@@ -12,6 +12,7 @@ import Wire
 package struct TransportHandlers {
     package let onEnvelope: (Envelope, ShardID) -> Void
     package let onService: (ServiceMessage, NodeID, ShardID) -> Void
+    package let onNodeMessage: (NodeMessage, NodeID) -> Void
     package let onBroadcast: (Broadcast, NodeID) -> Void
     /// The nodes that this node has streams with, in both directions.
     package let onStreamsChanged: ([NodeID]) -> Void
@@ -20,11 +21,13 @@ package struct TransportHandlers {
 
     package init(
         onEnvelope: @escaping (Envelope, ShardID) -> Void, onService: @escaping (ServiceMessage, NodeID, ShardID) -> Void,
+        onNodeMessage: @escaping (NodeMessage, NodeID) -> Void = { _, _ in },
         onBroadcast: @escaping (Broadcast, NodeID) -> Void = { _, _ in }, onStreamsChanged: @escaping ([NodeID]) -> Void = { _ in },
         log: @escaping (String) -> Void
     ) {
         self.onEnvelope = onEnvelope
         self.onService = onService
+        self.onNodeMessage = onNodeMessage
         self.onBroadcast = onBroadcast
         self.onStreamsChanged = onStreamsChanged
         self.log = log
@@ -109,6 +112,8 @@ package final class PeerTransport: NetworkPort {
     package func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) {
         link(to: node)?.send(message, shard: shard)
     }
+
+    package func send(_ message: NodeMessage, to node: NodeID) { link(to: node)?.send(message) }
 
     /// Sends to all other nodes, by stream.
     package func send(_ message: Broadcast) {

@@ -83,7 +83,7 @@ extension Message {
         case .rejection(let body): body.write(to: &bytes)
         case .accept(let body): body.write(to: &bytes)
         case .accepted(let body): body.write(to: &bytes)
-        case .heartbeat(let body): body.write(to: &bytes)
+        case .heartbeat(let body): body.write(to: &bytes, version: version)
         case .heartbeatReply(let body): body.write(to: &bytes, version: version)
         case .fetch(let body): body.write(to: &bytes, version: version)
         case .chosenEntries(let body): body.write(to: &bytes, version: version)

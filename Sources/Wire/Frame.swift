@@ -36,6 +36,7 @@ package struct Frame {
             return .envelope(try Envelope(kind: kind, from: sender, to: receiver, reader: &reader), shard)
         }
         if let kind = ServiceKind(rawValue: number) { return .service(try ServiceMessage(kind: kind, from: &reader), shard) }
+        if let kind = NodeKind(rawValue: number) { return .node(try NodeMessage(kind: kind, from: &reader)) }
         if let kind = LinkKind(rawValue: number) { return .link(try LinkMessage(kind: kind, from: &reader)) }
         if let kind = BroadcastKind(rawValue: number) { return .broadcast(try Broadcast(kind: kind, from: &reader)) }
         throw .malformed("section of kind \(number)")

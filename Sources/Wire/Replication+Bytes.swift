@@ -32,8 +32,8 @@ extension Accepted: WireCoded {
     }
 }
 
-extension Heartbeat: WireCoded {
-    func write(to bytes: inout ByteBuffer) {
+extension Heartbeat {
+    func write(to bytes: inout ByteBuffer, version: UInt8) {
         ballot.write(to: &bytes)
         ballotFirst.write(to: &bytes)
         chosenUpTo.write(to: &bytes)
@@ -41,13 +41,15 @@ extension Heartbeat: WireCoded {
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
         answeredProbe.writeOptional(to: &bytes)
+        if version > WireVersion.first { quiescenceOffer.writeOptional(to: &bytes) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
         self.init(
             ballot: try Ballot(from: &reader), ballotFirst: try Slot(from: &reader), chosenUpTo: try Slot(from: &reader),
             sentAt: try Instant(from: &reader), lease: try TimeSpan(from: &reader), lastAcknowledged: try Acknowledgement(from: &reader),
-            answeredProbe: try Instant?.readOptional(from: &reader))
+            answeredProbe: try Instant?.readOptional(from: &reader),
+            quiescenceOffer: reader.version > WireVersion.first ? try GroupTicket?.readOptional(from: &reader) : nil)
     }
 }
 
@@ -61,7 +63,9 @@ extension HeartbeatReply {
         probe.write(to: &bytes)
         bytes.writeFlag(hasRoom)
         supportedLevel.write(to: &bytes, version: version)
-        if version > WireVersion.first { bytes.writeLittle(reach) }
+        guard version > WireVersion.first else { return }
+        bytes.writeLittle(reach)
+        bytes.writeFlag(isQuiescent)
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -69,7 +73,8 @@ extension HeartbeatReply {
             ballot: try Ballot(from: &reader), sentAt: try Instant(from: &reader), acknowledgement: try Acknowledgement(from: &reader),
             chosenUpTo: try Slot(from: &reader), appliedUpTo: try Slot(from: &reader), probe: try Instant(from: &reader),
             hasRoom: try reader.flag(), supportedLevel: try FeatureLevel(from: &reader),
-            reach: reader.version > WireVersion.first ? try reader.integer() : 0)
+            reach: reader.version > WireVersion.first ? try reader.integer() : 0,
+            isQuiescent: reader.version > WireVersion.first ? try reader.flag() : false)
     }
 }
 

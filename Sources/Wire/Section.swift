@@ -6,6 +6,7 @@ package import Paxos
 package enum Section: Hashable, Sendable {
     case envelope(Envelope, ShardID)
     case service(ServiceMessage, ShardID)
+    case node(NodeMessage)
     case link(LinkMessage)
     case broadcast(Broadcast)
 
@@ -28,6 +29,12 @@ extension ByteBuffer {
     }
 
     package mutating func writeSection(_ message: Broadcast) {
+        let start = openSection(message.kind.rawValue, shard: ShardID(rawValue: 0))
+        message.write(to: &self)
+        closeSection(startingAt: start)
+    }
+
+    package mutating func writeSection(_ message: NodeMessage) {
         let start = openSection(message.kind.rawValue, shard: ShardID(rawValue: 0))
         message.write(to: &self)
         closeSection(startingAt: start)

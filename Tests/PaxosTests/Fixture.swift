@@ -24,12 +24,16 @@ struct Fixture {
     private let placed: [NodeID]?
     /// Nodes whose program draws a random number at each start.
     var drawing: Set<NodeID>
+    /// Those of each node, where groups may become quiescent. A restart makes new ones.
+    var leases: [NodeID: NodeLeases] = [:]
+    private let quiesces: Bool
     private var lastNumber: UInt32 = 0
 
     init(
         _ count: UInt16 = 3, settings: Settings = Settings(), supporting level: FeatureLevel = .first, isBootstrapped: Bool = true,
-        origins: [Origin] = [], drawing: Set<NodeID> = [], placed: [NodeID]? = nil, firstMembers: [NodeID]? = nil
+        origins: [Origin] = [], drawing: Set<NodeID> = [], placed: [NodeID]? = nil, firstMembers: [NodeID]? = nil, quiesces: Bool = false
     ) throws {
+        self.quiesces = quiesces
         self.placed = placed
         self.drawing = drawing
         self.settings = settings
@@ -66,7 +70,7 @@ struct Fixture {
             state: ledger.state(node: node, appliedUpTo: table), appliedUpTo: table, rolledUpTo: rolledUpTo,
             firstMembers: placed ?? members,
             otherNodes: placed.map { placed in members.filter { !placed.contains($0) } } ?? [],
-            preferredLeader: nil, settings: settings, aloneSince: now - aloneFor, at: now)
+            preferredLeader: nil, settings: settings, ticket: leases[node]?.ticket(9), aloneSince: now - aloneFor, at: now)
     }
 
     func index(_ node: NodeID) -> Int { Int(node.rawValue) - 1 }
@@ -83,6 +87,7 @@ struct Fixture {
     mutating func restart(_ node: NodeID, table: Slot? = nil, rolledUpTo: Slot? = nil, aloneFor: TimeSpan = .zero) {
         let index = index(node)
         lastNumber += 1
+        if quiesces { leases[node] = NodeLeases(process: UInt64(lastNumber), settings: settings) }
         ledgers[index].start(number: drawing.contains(node) ? lastNumber : 0)
         unsynced[index] = nil
         groups[index] = makeGroup(node, table: table, rolledUpTo: rolledUpTo, aloneFor: aloneFor)
@@ -100,7 +105,9 @@ struct Fixture {
     @discardableResult
     mutating func step(_ node: NodeID, _ input: Input) -> Output {
         let index = index(node)
+        leases[node]?.remove(&groups[index])
         let output = groups[index].step(input, at: now)
+        leases[node]?.add(groups[index])
         mail.append(contentsOf: output.messages)
         notices.append(contentsOf: output.notices)
         if let write = output.write {

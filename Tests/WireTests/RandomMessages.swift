@@ -109,11 +109,13 @@ struct MessageMaker {
             .heartbeat(
                 Heartbeat(
                     ballot: ballot(), ballotFirst: slot(), chosenUpTo: slot(), sentAt: instant(), lease: lease,
-                    lastAcknowledged: acknowledgement(), answeredProbe: coin() ? instant() : nil)),
+                    lastAcknowledged: acknowledgement(), answeredProbe: coin() ? instant() : nil,
+                    quiescenceOffer: version > 3 && coin() ? GroupTicket(process: word(), number: UInt16(count(1023))) : nil)),
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: ballot(), sentAt: instant(), acknowledgement: acknowledgement(), chosenUpTo: slot(), appliedUpTo: slot(),
-                    probe: instant(), hasRoom: coin(), supportedLevel: level(), reach: version > 3 ? UInt8(count(9)) : 0)),
+                    probe: instant(), hasRoom: coin(), supportedLevel: level(), reach: version > 3 ? UInt8(count(9)) : 0,
+                    isQuiescent: version > 3 && coin())),
             .fetch(Fetch(from: slot(), through: slot(), runs: version > 3 ? UInt16(count(9)) : 1)),
             .chosenEntries(
                 ChosenEntries(
@@ -149,6 +151,16 @@ struct MessageMaker {
         ]
     }
 
+    mutating func processTime() -> ProcessTime { ProcessTime(process: word(), instant: instant()) }
+
+    mutating func nodeMessages() -> [Section] {
+        let heartbeat = NodeHeartbeat(
+            sentAt: processTime(), lease: .milliseconds(Int64(count(999))), groups: GroupSet(bytes: bytes(9)),
+            answeredProbe: coin() ? processTime() : nil)
+        let reply = NodeHeartbeatReply(sentAt: processTime(), groups: GroupSet(bytes: bytes(9)), probe: processTime())
+        return [.node(.heartbeat(heartbeat)), .node(.reply(reply))]
+    }
+
     /// At least one section of every kind, from node 1 to node 2.
     mutating func sections() -> [Section] {
         let shard = ShardID(rawValue: UInt32(truncatingIfNeeded: word()))
@@ -163,7 +175,7 @@ struct MessageMaker {
             .echo(number: word()),
         ]
         let publication = Publication(channel: bytes(9), payload: bytes(40), isSharded: coin())
-        return envelopes + services().map { .service($0, shard) } + links.map { .link($0) }
+        return envelopes + services().map { .service($0, shard) } + links.map { .link($0) } + nodeMessages()
             + [Broadcast.published(publication), .script(bytes(40)), .scriptsForgotten, .scriptsKilled].map { .broadcast($0) }
     }
 }
@@ -176,6 +188,7 @@ extension FrameCodec {
             switch section {
             case .envelope(let envelope, let shard): buffer.writeSection(envelope, shard: shard, version: frame.version)
             case .service(let body, let shard): buffer.writeSection(body, shard: shard, version: frame.version)
+            case .node(let message): buffer.writeSection(message)
             case .link(let message): buffer.writeSection(message)
             case .broadcast(let message): buffer.writeSection(message)
             }

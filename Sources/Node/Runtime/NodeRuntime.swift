@@ -36,6 +36,7 @@ final class NodeRuntime {
             description: cluster, node: node.id, eventLoop: eventLoop, encryption: encryption,
             handlers: TransportHandlers(
                 onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
+                onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
                 onBroadcast: { message, _ in shards.gateway?.received(message) }, onStreamsChanged: { shards.streamsChanged(with: $0) },
                 log: { log.notice("\($0)") }))
         host = ShardHost(

@@ -15,6 +15,7 @@ final class NodeShards {
     private var remote: [RemoteShard?]
     /// Takes what concerns no shard.
     weak var gateway: Gateway?
+    var heartbeats: NodeHeartbeats?
 
     init(_ cluster: ClusterDescription, _ mailbox: StorageMailbox) {
         self.mailbox = mailbox

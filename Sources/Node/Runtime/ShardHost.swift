@@ -21,6 +21,7 @@ final class ShardHost {
     private let eventLoop: any EventLoop
     private let alarm: LoopAlarm
     private let elections = ElectionTurns()
+    private let leases = SharedLeases(process: .random(in: .min ... .max))
     private let log: Logger
     /// A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
@@ -56,6 +57,9 @@ final class ShardHost {
     func makeAll() -> [any CommandExecutor] {
         let now = BootClock.now
         elections.started(within: now - storage.lockedAt, at: now)
+        shards.heartbeats = NodeHeartbeats(
+            leases, timing: LoopTiming(eventLoop: eventLoop, alarm: alarm), send: { [unowned transport] in transport.send($0, to: $1) },
+            wake: { [unowned shards] ordinal in shards.perform(ordinal) { $0.endQuiescence() } })
         return cluster.shards.indices.map { ordinal in
             if let replica = storage.replica(ofShard: ordinal) { makeServer(ordinal, replica) } else { makeRemote(ordinal) }
         }
@@ -75,7 +79,7 @@ final class ShardHost {
             settings: settings(shard), recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
             aloneSince: storage.lockedAt, ledger: replica.ledger, table: replica.table, snapshots: replica.snapshots,
             procedures: scripts.port(for: [shard] + cluster.receivers(of: shard), on: eventLoop), network: transport, timing: timing,
-            elections: elections)
+            elections: elections, leases: leases, ordinal: ordinal)
         let log = NodeLog.of(shard.name, log)
         let isIdentifying = shard.id == identifyingShard
         server.onNotice = { [unowned server, unowned transport, weak roleStatus, cluster] in

@@ -60,6 +60,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var waitingFor: [String]
         package var holdsLease: Bool
         package var isHandingOver: Bool
+        /// Whether the node's heartbeats stand for those of this group; nil from release 0.1.0, and without a replica.
+        package var isQuiescent: Bool?
         /// The greatest age that this table may have; nil if nothing bounds it.
         package var stalenessMilliseconds: Double?
         /// The voters and learners of the configuration in force.

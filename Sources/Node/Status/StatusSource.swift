@@ -82,7 +82,7 @@ final class StatusSource: NodeDescriber {
             },
             incarnation: report.incarnation.description, boot: report.boot.count, configuration: report.configurationNumber,
             voters: report.members.filter(\.isVoter).map { name($0.node) }, waitingFor: report.awaited.map(name),
-            holdsLease: report.holdsLease, isHandingOver: report.isHandingOver,
+            holdsLease: report.holdsLease, isHandingOver: report.isHandingOver, isQuiescent: report.isQuiescent,
             stalenessMilliseconds: report.staleness?.milliseconds,
             members: report.members.map {
                 .init(node: name($0.node), incarnation: $0.incarnation.description, isVoter: $0.isVoter)

@@ -30,6 +30,7 @@ extension Group {
         let interval = isIdle ? settings.heartbeatInterval * 2 : settings.heartbeatInterval
         leadership?.nextHeartbeat = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
         leadership?.heartbeatAt = now
+        let offer = offerQuiescence(isIdle: isIdle, now)
         let holds = leaseHolds(at: now)
         let confirmed = confirmedAt
         if current.isReady, let confirmed {
@@ -49,7 +50,7 @@ extension Group {
                         lease: settings.leasedReads ? settings.lease : .zero,
                         lastAcknowledged: peer.acknowledged >= current.first
                             ? Acknowledgement(ballot: current.ballot, upTo: peer.acknowledged) : .none,
-                        answeredProbe: isOfThisLife ? probe : nil)),
+                        answeredProbe: isOfThisLife ? probe : nil, quiescenceOffer: offer)),
                 to: peer.node, &output)
         }
     }
@@ -66,12 +67,13 @@ extension Group {
         acknowledgeWhatCameOtherwise(now, &output)
         askForWhatWasDropped(from: leader, now, &output)
         if let probe = message.answeredProbe { freshness.note(probe: probe, needs: message.chosenUpTo, appliedUpTo: appliedUpTo) }
+        takeOffer(in: message, from: leader)
         send(
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: message.ballot, sentAt: message.sentAt, acknowledgement: acknowledgement, chosenUpTo: chosenUpTo,
                     appliedUpTo: appliedUpTo, probe: now, hasRoom: hasRoom, supportedLevel: settings.supportedLevel,
-                    reach: UInt8(clamping: reach))),
+                    reach: UInt8(clamping: reach), isQuiescent: quiescence != nil)),
             to: leader, &output)
     }
 
@@ -110,6 +112,7 @@ extension Group {
         remember(message.acknowledgement, of: life)
         noteCurrency(index, now)
         note(reach: Int(message.reach), at: index, now)
+        noteQuiescence(in: message, at: index, now)
         advanceChosen(now, &output)
         if wasSilent || lostSomething(index, sentAt: message.sentAt, now) { resend(index, now, &output) } else { pump(index, now, &output) }
     }

@@ -12,7 +12,7 @@ extension Group {
     }
 
     /// The highest level that all members support. Nil while a member is silent, since it may come back with an older program.
-    private func supportedByAll(_ now: Instant) -> FeatureLevel? {
+    func supportedByAll(_ now: Instant) -> FeatureLevel? {
         guard let current = leadership else { return nil }
         var level = settings.supportedLevel
         for peer in current.progress {

@@ -12,6 +12,8 @@ package struct Group: Hashable, Sendable {
     let otherNodes: [NodeID]
     /// The node that should lead.
     package var preferredLeader: NodeID?
+    /// How the node's `NodeLeases` name this group. Without it, the group is never quiescent.
+    let ticket: GroupTicket?
 
     // What the ledger holds, or will hold once the outstanding writes are synced.
 
@@ -75,6 +77,7 @@ package struct Group: Hashable, Sendable {
     var freshness = Freshness()
     var candidacy: Candidacy?
     var leadership: Leadership?
+    var quiescence: Quiescence?
     var fetching: Fetching?
     /// The snapshot that is to bring what this replica lacks.
     var awaited: AwaitedSnapshot?
@@ -105,10 +108,11 @@ package struct Group: Hashable, Sendable {
     ///   - aloneSince: since when no earlier process of this replica can have acted. `now` where that is unknown.
     package init(
         state: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, firstMembers: [NodeID], otherNodes: [NodeID] = [],
-        preferredLeader: NodeID?, settings: Settings,
+        preferredLeader: NodeID?, settings: Settings, ticket: GroupTicket? = nil,
         random: UInt64 = 0, aloneSince: Instant? = nil, at now: Instant
     ) {
         self.random = random
+        self.ticket = ticket
         identity = state.identity
         var settings = settings
         if let known = state.settings.last?.settings { settings.alpha = known.alpha }
@@ -157,6 +161,7 @@ package struct Group: Hashable, Sendable {
 
     package mutating func step(_ input: Input, at now: Instant) -> Output {
         var output = Output()
+        if quiescence != nil || leadership?.offersSince != nil, input.wakes { wake() }
         switch input {
         case .received(let envelope): receive(envelope, now, &output)
         case .proposed(let commands, let stamp): propose(commands, stamp: stamp, now, &output)
@@ -175,7 +180,10 @@ package struct Group: Hashable, Sendable {
         case .pauseNoticed: forgetTime(now)
         case .confirmationWanted: confirm(now, &output)
         case .handoverWanted: handOverToMostCurrent(now, &output)
+        case .wakeWanted: break
         }
+        // Any message may reveal that this replica is an older copy.
+        if !isBootstrapped { wake() }
         handOut(now, &output)
         askForSnapshot(now, &output)
         output.status = status
@@ -186,6 +194,7 @@ package struct Group: Hashable, Sendable {
         var status = GroupStatus()
         status.leads = leads
         status.isCandidate = candidacy != nil
+        status.isQuiescent = quiescence != nil
         status.stage = stage
         status.isMember = isBootstrapped && isMember(identity.life)
         // A former member would send others to a former leader, and that one perhaps back.
@@ -230,10 +239,9 @@ package struct Group: Hashable, Sendable {
 
     private mutating func tick(_ now: Instant, mayStand: Bool, _ output: inout Output) {
         guard isBootstrapped else { return tickBootstrap(now, &output) }
-        if leadership != nil {
-            tickLeadership(now, &output)
-        } else {
-            tickElection(now, mayStand: mayStand, &output)
+        if let quiescenceEndsAt, now >= quiescenceEndsAt { wake() }
+        if quiescence == nil {
+            if leadership != nil { tickLeadership(now, &output) } else { tickElection(now, mayStand: mayStand, &output) }
         }
         tickFetch(now, &output)
         tickChosen(now, &output)
@@ -245,7 +253,8 @@ package struct Group: Hashable, Sendable {
     package var deadline: Instant {
         guard isBootstrapped else { return bootstrap.nextIntroduction }
         let awaited = awaited?.deadline(settings)
-        var deadline = min(leadership?.deadline ?? candidacy?.deadline ?? electionDueAt, introductionDeadline, enquiryDueAt)
+        let ofRole = quiescenceEndsAt ?? leadership?.deadline ?? candidacy?.deadline ?? electionDueAt
+        var deadline = min(ofRole, introductionDeadline, enquiryDueAt)
         if let fetching { deadline = min(deadline, fetching.deadline) }
         if let awaited { deadline = min(deadline, awaited) }
         if let chosenUnwrittenSince { deadline = min(deadline, chosenUnwrittenSince + settings.chosenPersistDelay) }

@@ -17,6 +17,8 @@ struct Leadership: Hashable, Sendable {
     var nextHeartbeat: Instant
     /// When a heartbeat last left.
     var heartbeatAt: Instant
+    /// Since when heartbeats offer quiescence. Nothing has been proposed since.
+    var offersSince: Instant?
     var transfer: Transfer?
     /// No handover begins before this moment. A handover that was called off postpones it.
     var transferNotBefore: Instant
@@ -54,6 +56,8 @@ struct Leadership: Hashable, Sendable {
         /// The newest `sentAt` of this leader's heartbeats that the peer has echoed.
         var echoed: Instant?
         var repliedAt: Instant?
+        /// Whether the peer has taken the present offer of quiescence.
+        var isQuiescent = false
         /// What was acknowledged as of the last reply that could have seen everything sent. The same number twice means loss.
         var seenAcknowledged: Slot?
         /// The last slot after which the peer reported a gap, and the leader resent what follows.

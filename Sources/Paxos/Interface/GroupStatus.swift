@@ -5,6 +5,8 @@ package struct GroupStatus: Hashable, Sendable {
     /// The leader as far as this replica knows.
     package internal(set) var leader: NodeID?
     package internal(set) var isCandidate = false
+    /// Whether the node's heartbeats stand for those of the group.
+    package internal(set) var isQuiescent = false
     package internal(set) var stage = Stage.bootstrapping
     /// Whether a configuration that governs open slots names this replica.
     package internal(set) var isMember = false

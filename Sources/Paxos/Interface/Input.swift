@@ -27,6 +27,8 @@ package enum Input: Hashable, Sendable {
     case confirmationWanted
     /// Hand leadership over to the most current peer, if this replica leads.
     case handoverWanted
+    /// The node's heartbeats do not renew the lease of this quiescent group any more.
+    case wakeWanted
 }
 
 /// A request for chosen rows that a peer has asked for and that memory no longer holds.

@@ -249,10 +249,12 @@ package struct Heartbeat: Hashable, Sendable {
     package let lastAcknowledged: Acknowledgement
     /// The receiver's newest probe after whose arrival the sender certainly led. `chosenUpTo` covers everything acknowledged before the probe.
     package let answeredProbe: Instant?
+    /// The leader wants to stop its heartbeats. Those of its node will name the group by this ticket.
+    package let quiescenceOffer: GroupTicket?
 
     package init(
         ballot: Ballot, ballotFirst: Slot, chosenUpTo: Slot, sentAt: Instant, lease: TimeSpan, lastAcknowledged: Acknowledgement,
-        answeredProbe: Instant?
+        answeredProbe: Instant?, quiescenceOffer: GroupTicket? = nil
     ) {
         self.ballot = ballot
         self.ballotFirst = ballotFirst
@@ -261,6 +263,7 @@ package struct Heartbeat: Hashable, Sendable {
         self.lease = lease
         self.lastAcknowledged = lastAcknowledged
         self.answeredProbe = answeredProbe
+        self.quiescenceOffer = quiescenceOffer
     }
 }
 
@@ -279,10 +282,12 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let supportedLevel: FeatureLevel
     /// How many voters the sender has streams with in both directions, itself included. 0 where it does not say.
     package let reach: UInt8
+    /// Whether the sender has taken the heartbeat's offer of quiescence.
+    package let isQuiescent: Bool
 
     package init(
         ballot: Ballot, sentAt: Instant, acknowledgement: Acknowledgement, chosenUpTo: Slot, appliedUpTo: Slot, probe: Instant,
-        hasRoom: Bool = true, supportedLevel: FeatureLevel = .first, reach: UInt8 = 0
+        hasRoom: Bool = true, supportedLevel: FeatureLevel = .first, reach: UInt8 = 0, isQuiescent: Bool = false
     ) {
         self.ballot = ballot
         self.sentAt = sentAt
@@ -293,6 +298,7 @@ package struct HeartbeatReply: Hashable, Sendable {
         self.hasRoom = hasRoom
         self.supportedLevel = supportedLevel
         self.reach = reach
+        self.isQuiescent = isQuiescent
     }
 }
 

@@ -71,6 +71,13 @@ struct LeaseCheck {
         }
     }
 
+    /// A node has answered a heartbeat of another one for this group. That renews the last grant, if that node has got it.
+    mutating func renews(at node: NodeID, for holder: NodeID, askedAt: Instant) {
+        guard let known = grants[place(node)], known.ballot.node == holder else { return }
+        let askedAt = max(known.askedAt, machineBegun[known.ballot, default: 0] + askedAt.nanoseconds)
+        grants[place(node)] = Grant(ballot: known.ballot, askedAt: askedAt, granter: known.granter)
+    }
+
     private mutating func promises(_ ballot: Ballot, releasing released: Ballot?, _ node: NodeID) -> String? {
         guard let message = broken[place(node)], message.promise == ballot else { return nil }
         guard message.lease == released else {

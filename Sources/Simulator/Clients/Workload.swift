@@ -75,6 +75,15 @@ final class Workload {
 
     private func isWanted(_ kind: Kind) -> Bool { !simulation.options.omissions.commands.contains(kind.rawValue) }
 
+    /// Prolongs a wait that would end in a lull, in which nobody writes.
+    private func outsideOfLulls(_ wait: TimeSpan) -> TimeSpan {
+        guard simulation.options.hasLulls else { return wait }
+        let phase = TimeSpan(nanoseconds: (simulation.now + wait).nanoseconds % Self.lullPeriod.nanoseconds)
+        return phase < Self.lullPeriod / 5 ? wait : wait + Self.lullPeriod - phase
+    }
+
+    private static let lullPeriod = TimeSpan.milliseconds(2_000)
+
     func stop() { isOver = true }
 
     /// The requests that every node has to answer once there are no more faults: a write, a read, an increment and a local read in each
@@ -93,7 +102,7 @@ final class Workload {
     private func scheduleNext(_ client: Client, at node: SimulatedNode) {
         simulation.after(client.random.span(thinkTime, unit: 1_000_000)) { [self] in
             guard !isOver else { return }
-            let kind = client.random.pick(kinds)
+            let kind = outsideOfLulls(.zero) > .zero ? .get : client.random.pick(kinds)
             guard isWanted(kind) else { return scheduleNext(client, at: node) }
             if kind == .transaction { return askForTransaction(client, at: node) }
             if let request = several(kind, client) { ask(request, client, at: node) } else { ask(single(kind, client), client, at: node) }
@@ -220,7 +229,7 @@ final class Workload {
 
     /// Sends pipelined sets of one key. They have to take effect in the order in which they were handed over.
     private func scheduleBurst(_ client: Client, at node: SimulatedNode) {
-        simulation.after(client.random.span(100...900, unit: 1_000_000)) { [self] in
+        simulation.after(outsideOfLulls(client.random.span(100...900, unit: 1_000_000))) { [self] in
             guard !isOver else { return }
             let key = "\(anyShard(client)):b\(node.id)"
             for _ in 0..<(2 + client.random.below(14)) { simulation.ask(ClientRequest(input: .set(newTag()), key: key), at: node) }
@@ -239,7 +248,7 @@ final class Workload {
 
     /// Loads or deletes a function library now and then. Nobody waits for the answer: at the end, every table has to have what the log says.
     private func scheduleLibrary(_ client: Client, at node: SimulatedNode) {
-        simulation.after(client.random.span(300...3_000, unit: 1_000_000)) { [self] in
+        simulation.after(outsideOfLulls(client.random.span(300...3_000, unit: 1_000_000))) { [self] in
             guard !isOver else { return }
             let name = [UInt8("a".utf8.first ?? 0) + UInt8(client.random.below(3))]
             let function = FunctionLibrary.Function(name: name, isReadOnly: true, description: nil)
@@ -251,7 +260,7 @@ final class Workload {
 
     /// Counters, registers and texts that are elements of a collection. They have the models of the others.
     private func scheduleCollection(_ client: Client, at node: SimulatedNode) {
-        simulation.after(client.random.span(20...400, unit: 1_000_000)) { [self] in
+        simulation.after(outsideOfLulls(client.random.span(20...400, unit: 1_000_000))) { [self] in
             guard !isOver else { return }
             let shard = anyShard(client)
             let isRead = client.random.isTrue(perMille: 400)
@@ -272,7 +281,7 @@ final class Workload {
 
     /// Puts jobs into a queue, and takes some.
     private func scheduleQueue(_ client: Client, at node: SimulatedNode) {
-        simulation.after(client.random.span(50...700, unit: 1_000_000)) { [self] in
+        simulation.after(outsideOfLulls(client.random.span(50...700, unit: 1_000_000))) { [self] in
             guard !isOver else { return }
             let ordinal = client.random.below(simulation.cluster.shards.count)
             if client.random.isTrue(perMille: 500) {

@@ -16,6 +16,7 @@ final class NodeLife {
     private(set) var router: Router?
     /// Its shards come one after the other, so that they often wait.
     let elections = ElectionTurns(candidatesMax: 1)
+    let leases: SharedLeases
     private let reports = StorageReports()
     private(set) var isOver = false
     private(set) var isPaused = false
@@ -27,6 +28,7 @@ final class NodeLife {
         self.node = node
         self.number = number
         simulation = node.simulation
+        leases = SharedLeases(process: number, settings: node.simulation.limits.group)
         let epoch: Int64 = 1_800_000_000_000
         vfs = FaultVFS(
             name: "\(simulation.name)-\(node.id)", disk: node.disk, seed: node.random.next(),
@@ -69,8 +71,11 @@ final class NodeLife {
     /// The cluster's identity, as the node's transport gets it.
     var clusterIdentity: UInt64 { shards.first { $0.description.id == simulation.cluster.identifyingShard }?.server.genesisChecksum ?? 0 }
 
-    /// Starts the storage work that the servers requested while they were created.
-    func goOnline() { fetchStorageWork() }
+    /// Starts the storage work that the servers requested while they were created, and the node's heartbeats.
+    func goOnline() {
+        fetchStorageWork()
+        tickLater()
+    }
 
     var canTakeCommands: Bool { !isOver && !isPaused }
 

@@ -15,7 +15,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
     }
 
     enum Stream {
-        case cluster, limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers
+        case cluster, limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls
         /// The effects of one strike of the fault schedule.
         case strike(Int)
         case node(NodeID)
@@ -35,6 +35,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
             case .judgement: 10
             case .members: 11
             case .transfers: 12
+            case .lulls: 13
             case .strike(let index): 1 << 32 + UInt64(index)
             case .node(let id): 2 << 32 + UInt64(id.rawValue)
             case .client(let index, let id): 3 << 32 + UInt64(index) << 16 + UInt64(id.rawValue)

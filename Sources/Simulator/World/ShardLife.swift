@@ -96,7 +96,8 @@ final class ShardLife {
                 shard: description, node: node.id, nodes: simulation.cluster.nodes.map(\.id), cluster: simulation.cluster.settings,
                 group: group, limits: simulation.limits.shard, receivers: simulation.cluster.receivers(of: description)),
             recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo, aloneSince: node.lastLifeEndedAt,
-            ledger: self, table: self, snapshots: self, procedures: self, network: self, timing: self, elections: life.elections)
+            ledger: self, table: self, snapshots: self, procedures: self, network: self, timing: self, elections: life.elections,
+            leases: node.isUpgraded ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice { simulation.leads(ballot, shard: ordinal) }
             simulation.note("\(place) \(notice)")

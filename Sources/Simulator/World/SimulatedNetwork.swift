@@ -116,12 +116,22 @@ final class SimulatedNetwork {
         let link = Link(from: sender.id, to: envelope.to.node)
         guard !isCut(link, .everything) else { return }
         simulation.statistics.messages += 1
-        let bytes = frame(from: sender, to: link.to) { $0.writeSection(envelope, shard: shard, version: $1) }
+        send(frame(from: sender, to: link.to) { $0.writeSection(envelope, shard: shard, version: $1) }, .envelope(envelope, shard), link)
+    }
+
+    func send(_ message: NodeMessage, from sender: SimulatedNode, to receiver: NodeID) {
+        let link = Link(from: sender.id, to: receiver)
+        guard !isCut(link, .everything), sender.codec.version(for: receiver) > WireVersion.first else { return }
+        simulation.statistics.messages += 1
+        send(frame(from: sender, to: receiver) { bytes, _ in bytes.writeSection(message) }, .node(message), link)
+    }
+
+    private func send(_ bytes: ByteBuffer, _ section: Section, _ link: Link) {
         let usesDatagrams = simulation.links?.usesDatagrams(link) ?? true
         if bytes.readableBytes > Self.datagramBytesMax || !usesDatagrams {
-            stream(bytes, .envelope(envelope, shard), link)
+            stream(bytes, section, link)
         } else {
-            sendDatagram(bytes, .envelope(envelope, shard), link)
+            sendDatagram(bytes, section, link)
         }
     }
 
@@ -246,6 +256,7 @@ extension NodeLife {
         switch section {
         case .envelope(let envelope, let id): shards.first { $0.description.id == id }?.received(envelope)
         case .service(let message, let id): shards.first { $0.description.id == id }?.received(message, from: sender)
+        case .node(let message): received(message, from: sender)
         case .link, .broadcast: break
         }
     }
@@ -260,6 +271,7 @@ extension Section {
         switch self {
         case .envelope(let envelope, let shard): buffer.writeSection(envelope, shard: shard, version: version)
         case .service(let message, let shard): buffer.writeSection(message, shard: shard, version: version)
+        case .node(let message): buffer.writeSection(message)
         case .link(let message): buffer.writeSection(message)
         case .broadcast(let message): buffer.writeSection(message)
         }
@@ -271,6 +283,7 @@ extension Section {
         switch self {
         case .envelope(let envelope, let shard): "\(envelope.message) [\(shard.rawValue)]"
         case .service(let message, let shard): "\(message) [\(shard.rawValue)]"
+        case .node(let message): "\(message)"
         case .link(let message): "\(message)"
         case .broadcast(let message): "\(message)"
         }

@@ -58,6 +58,13 @@ package struct SimulationOptions: Hashable, Sendable {
         return random.isTrue(perMille: shardCount == nil ? 100 : 400)
     }
 
+    /// Whether clients only read most of the time, so that faults meet quiescent groups. This happens in some runs.
+    var hasLulls: Bool {
+        guard scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
+        var random = SeededRandom(seed: seed, .lulls)
+        return random.isTrue(perMille: 250)
+    }
+
     /// The command that repeats this run.
     package var replayCommand: String {
         let nodes = nodeCount.map { " --nodes \($0)" } ?? ""

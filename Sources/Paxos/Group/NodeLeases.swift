@@ -1,0 +1,183 @@
+/// The leases of a node's quiescent groups. One heartbeat to each peer renews them all, and no group takes a step for that
+/// (docs/protocol.md, "Quiescent groups").
+///
+/// The driver calls `remove` before each step of a quiescent group, and `add` after each step that leaves it quiescent. So a group
+/// decides nothing before it knows of all that was granted in its name.
+package struct NodeLeases: Hashable, Sendable {
+    /// What the driver has to do.
+    package struct Output: Sendable {
+        package var messages: [(message: NodeMessage, to: NodeID)] = []
+        /// The numbers of the groups that need `Input.wakeWanted`, ascending. Safety does not depend on when they get it.
+        package var wake: [UInt16] = []
+    }
+
+    private struct Led: Hashable, Sendable {
+        let since: Instant
+        /// How many followers make a quorum with the leader.
+        let grantsNeeded: Int
+        var followers: [Follower]
+    }
+
+    private struct Follower: Hashable, Sendable {
+        let node: NodeID
+        var echoed: Instant
+        var repliedAt: Instant
+    }
+
+    private struct Followed: Hashable, Sendable {
+        let leader: NodeID
+        let ticket: GroupTicket
+        var contactAt: Instant
+        var grantedUntil = Instant.zero
+        var answeredProbe: Instant?
+    }
+
+    private let process: UInt64
+    private let settings: Settings
+    /// By the numbers of this node's own tickets.
+    private var led: [UInt16: Led] = [:]
+    private var followed: [UInt16: Followed] = [:]
+    private var probes: [NodeID: ProcessTime] = [:]
+    /// No lease counts before this moment, since it may be from before a pause.
+    private var trustsLeasesFrom = Instant.zero
+
+    /// `process` is a random number that no other start of this node has.
+    package init(process: UInt64, settings: Settings) {
+        self.process = process
+        self.settings = settings
+    }
+
+    /// `number` belongs to one group for as long as the process runs.
+    package func ticket(_ number: UInt16) -> GroupTicket { GroupTicket(process: process, number: number) }
+
+    // MARK: Groups
+
+    package mutating func add(_ group: Group) {
+        guard let number = group.ticket?.number, let quiescence = group.quiescence else { return }
+        switch quiescence {
+        case .leads(let since):
+            guard let leadership = group.leadership, let configuration = group.configuration else { return }
+            let followers = leadership.progress.compactMap { peer -> Follower? in
+                guard peer.isQuiescent, let echoed = peer.echoed, let repliedAt = peer.repliedAt else { return nil }
+                return Follower(node: peer.node, echoed: echoed, repliedAt: repliedAt)
+            }
+            led[number] = Led(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
+        case .follows(let leader, let ticket):
+            followed[number] = Followed(leader: leader, ticket: ticket, contactAt: group.leaderContact.at)
+        }
+    }
+
+    package mutating func remove(_ group: inout Group) {
+        guard let number = group.ticket?.number else { return }
+        update(&group)
+        led[number] = nil
+        followed[number] = nil
+    }
+
+    /// Tells a quiescent group what heartbeats of its own would have told it.
+    package func update(_ group: inout Group) {
+        guard let number = group.ticket?.number else { return }
+        var isRenewed = false
+        for follower in led[number]?.followers ?? [] {
+            guard let index = group.leadership?.index(of: follower.node) else { continue }
+            if group.leadership?.progress[index].echoed != follower.echoed { isRenewed = true }
+            group.leadership?.progress[index].echoed = follower.echoed
+            group.leadership?.progress[index].repliedAt = follower.repliedAt
+        }
+        if isRenewed, let confirmedAt = group.confirmedAt, confirmedAt < .distantFuture { group.noteFreshness(asOf: confirmedAt) }
+        guard let entry = followed[number] else { return }
+        group.grant.extend(for: group.leaderContact.ballot, until: entry.grantedUntil)
+        group.leaderContact.at = entry.contactAt
+        if let probe = entry.answeredProbe { group.noteFreshness(asOf: probe) }
+    }
+
+    // MARK: Time
+
+    /// Due once in each heartbeat interval.
+    package func tick(at now: Instant) -> Output {
+        guard now >= trustsLeasesFrom else { return Output(wake: (Array(led.keys) + followed.keys).sorted()) }
+        var output = Output()
+        var named: [NodeID: GroupSet] = [:]
+        for (number, entry) in led where entry.since < now {
+            let holdsLease = entry.followers.count { now < $0.echoed + settings.lease } >= entry.grantsNeeded
+            if holdsLease, entry.followers.allSatisfy({ now - $0.repliedAt <= settings.electionTimeout * 2 }) {
+                for follower in entry.followers { named[follower.node, default: GroupSet()].insert(number) }
+            } else {
+                output.wake.append(number)
+            }
+        }
+        // The next tick would be too late for the election.
+        let contactNeededSince = now + settings.heartbeatInterval - settings.electionTimeout
+        for (number, entry) in followed where entry.contactAt < contactNeededSince { output.wake.append(number) }
+        output.wake.sort()
+        output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
+            (.heartbeat(NodeHeartbeat(sentAt: time(now), lease: settings.lease, groups: groups, answeredProbe: probes[node])), node)
+        }
+        return output
+    }
+
+    /// The machine was paused, and so was the clock that leases are counted on.
+    package mutating func pauseNoticed(at now: Instant) { trustsLeasesFrom = now + settings.lease }
+
+    private func time(_ now: Instant) -> ProcessTime { ProcessTime(process: process, instant: now) }
+
+    // MARK: Messages
+
+    /// Read `now` after the message has been taken in.
+    package mutating func received(_ message: NodeMessage, from node: NodeID, at now: Instant) -> Output {
+        switch message {
+        case .heartbeat(let message): Output(messages: [(.reply(grant(message, to: node, now)), node)])
+        case .reply(let message): Output(wake: count(message, from: node, now))
+        }
+    }
+
+    private mutating func grant(_ message: NodeHeartbeat, to leader: NodeID, _ now: Instant) -> NodeHeartbeatReply {
+        var granted = GroupSet()
+        let until = now + settings.grantSpan(for: message.lease)
+        let probe = message.answeredProbe.flatMap { $0.process == process ? $0.instant : nil }
+        followed.changeValues { _, entry in
+            guard entry.leader == leader, entry.ticket.process == message.sentAt.process, message.groups.contains(entry.ticket.number)
+            else { return }
+            entry.contactAt = now
+            entry.grantedUntil = max(entry.grantedUntil, until)
+            if let probe { entry.answeredProbe = max(entry.answeredProbe ?? probe, probe) }
+            granted.insert(entry.ticket.number)
+        }
+        return NodeHeartbeatReply(sentAt: message.sentAt, groups: granted, probe: time(now))
+    }
+
+    /// Returns the groups whose follower on that node is awake.
+    private mutating func count(_ message: NodeHeartbeatReply, from node: NodeID, _ now: Instant) -> [UInt16] {
+        let sentAt = message.sentAt.instant
+        guard message.sentAt.process == process, sentAt <= now else { return [] }
+        probes[node] = message.probe
+        var wake: [UInt16] = []
+        led.changeValues { number, entry in
+            // An earlier heartbeat may have named the group under another ballot.
+            guard entry.since < sentAt, let index = entry.followers.firstIndex(where: { $0.node == node }) else { return }
+            guard message.groups.contains(number) else { return wake.append(number) }
+            entry.followers[index].echoed = max(entry.followers[index].echoed, sentAt)
+            entry.followers[index].repliedAt = now
+        }
+        return wake.sorted()
+    }
+}
+
+extension Group {
+    /// The table of a quiescent replica holds everything that is chosen.
+    fileprivate mutating func noteFreshness(asOf moment: Instant) {
+        freshness.note(probe: moment, needs: appliedUpTo, appliedUpTo: appliedUpTo)
+    }
+}
+
+extension Dictionary {
+    /// Changes the values in place, without hashing their keys.
+    fileprivate mutating func changeValues(_ change: (Key, inout Value) -> Void) {
+        var index = startIndex
+        while index != endIndex {
+            let key = keys[index]
+            change(key, &values[index])
+            formIndex(after: &index)
+        }
+    }
+}

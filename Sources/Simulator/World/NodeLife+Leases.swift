@@ -1,0 +1,36 @@
+import Paxos
+import Replica
+
+/// The heartbeats that stand for all quiescent groups of a node.
+extension NodeLife {
+    func tickLater() {
+        simulation.after(leases.interval) { [weak self] in
+            self?.perform { [weak self] in
+                guard let self else { return }
+                carryOut(leases.tick(shards[0]))
+                tickLater()
+            }
+        }
+    }
+
+    func received(_ message: NodeMessage, from sender: NodeID) {
+        carryOut(leases.received(message, from: sender, shards[0]))
+        guard case .reply = message else { return }
+        for shard in shards { simulation.checkLease(shard.ordinal, of: shard.server) }
+    }
+
+    private func carryOut(_ output: NodeLeases.Output) {
+        for (message, receiver) in output.messages {
+            if case .reply(let reply) = message {
+                for ordinal in shards.indices where reply.groups.contains(UInt16(ordinal)) {
+                    simulation.leases[ordinal].renews(at: node.id, for: receiver, askedAt: reply.sentAt.instant)
+                }
+            }
+            simulation.network.send(message, from: node, to: receiver)
+        }
+        for number in output.wake {
+            simulation.count("quiescent group woken")
+            shards[Int(number)].server.endQuiescence()
+        }
+    }
+}

@@ -1,0 +1,73 @@
+import NIOCore
+import Paxos
+
+/// The section kinds of messages for all quiescent groups of two nodes, from version 4 on. The section's shard is 0.
+///
+///     heartbeat   sent at, lease, optional answered probe, groups
+///     reply       sent at, probe, groups
+///
+/// A time is a process u64 and an instant. Groups are a length u32, and bytes with one bit for each. These numbers are the wire format too,
+/// so none may ever get another meaning.
+enum NodeKind: UInt8 {
+    case heartbeat = 80
+    case reply = 81
+}
+
+extension NodeMessage {
+    var kind: NodeKind {
+        switch self {
+        case .heartbeat: .heartbeat
+        case .reply: .reply
+        }
+    }
+
+    func write(to bytes: inout ByteBuffer) {
+        switch self {
+        case .heartbeat(let message):
+            message.sentAt.write(to: &bytes)
+            message.lease.write(to: &bytes)
+            message.answeredProbe.writeOptional(to: &bytes)
+            bytes.writeByteString(message.groups.bytes)
+        case .reply(let message):
+            message.sentAt.write(to: &bytes)
+            message.probe.write(to: &bytes)
+            bytes.writeByteString(message.groups.bytes)
+        }
+    }
+
+    init(kind: NodeKind, from reader: inout BodyReader) throws(WireError) {
+        let sentAt = try ProcessTime(from: &reader)
+        switch kind {
+        case .heartbeat:
+            let lease = try TimeSpan(from: &reader)
+            guard lease <= Self.leaseMax else { throw .malformed("a lease of \(lease.nanoseconds) ns") }
+            let probe = try ProcessTime?.readOptional(from: &reader)
+            let groups = GroupSet(bytes: try reader.byteString())
+            self = .heartbeat(NodeHeartbeat(sentAt: sentAt, lease: lease, groups: groups, answeredProbe: probe))
+        case .reply:
+            let probe = try ProcessTime(from: &reader)
+            self = .reply(NodeHeartbeatReply(sentAt: sentAt, groups: GroupSet(bytes: try reader.byteString()), probe: probe))
+        }
+    }
+
+    /// The receiver multiplies the lease, which must not overflow.
+    private static let leaseMax = TimeSpan.milliseconds(3_600_000)
+}
+
+extension ProcessTime: WireCoded {
+    func write(to bytes: inout ByteBuffer) {
+        bytes.writeLittle(process)
+        instant.write(to: &bytes)
+    }
+
+    init(from reader: inout BodyReader) throws(WireError) { self.init(process: try reader.integer(), instant: try Instant(from: &reader)) }
+}
+
+extension GroupTicket: WireCoded {
+    func write(to bytes: inout ByteBuffer) {
+        bytes.writeLittle(process)
+        bytes.writeLittle(number)
+    }
+
+    init(from reader: inout BodyReader) throws(WireError) { self.init(process: try reader.integer(), number: try reader.integer()) }
+}

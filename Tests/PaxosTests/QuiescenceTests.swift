@@ -1,0 +1,157 @@
+import Paxos
+import Testing
+
+private let n1 = NodeID(rawValue: 1)
+private let n2 = NodeID(rawValue: 2)
+private let n3 = NodeID(rawValue: 3)
+
+extension Fixture {
+    /// n1 leads, and nothing has been written for a while.
+    fileprivate static func quiescent() throws -> Fixture {
+        var fixture = try Fixture(quiesces: true)
+        try fixture.elect(n1)
+        try fixture.run(for: 3_000)
+        try #require(fixture.groups.allSatisfy { $0.status.isQuiescent })
+        return fixture
+    }
+
+    /// Drives groups and leases as a node does. Nothing passes to or from the nodes that are `cutOff`. Returns how many messages groups sent.
+    @discardableResult
+    fileprivate mutating func run(for milliseconds: Int, cutOff: Set<NodeID> = []) throws -> Int {
+        var count = 0
+        for _ in 0..<milliseconds / 50 {
+            pass(.milliseconds(50))
+            for node in members {
+                carryOut(leases[node]?.tick(at: now), at: node, cutOff)
+                if now >= self[node].deadline { tick(node) }
+                try settle { envelope in
+                    count += 1
+                    return cutOff.contains(envelope.from.node) || cutOff.contains(envelope.to.node)
+                }
+            }
+        }
+        return count
+    }
+
+    fileprivate mutating func carryOut(_ output: NodeLeases.Output?, at node: NodeID, _ cutOff: Set<NodeID> = []) {
+        for (message, receiver) in output?.messages ?? [] where cutOff.isDisjoint(with: [node, receiver]) {
+            carryOut(deliver(message, from: node, to: receiver), at: receiver, cutOff)
+        }
+        if output?.wake.isEmpty == false { step(node, .wakeWanted) }
+    }
+
+    fileprivate mutating func deliver(_ message: NodeMessage, from sender: NodeID, to receiver: NodeID) -> NodeLeases.Output? {
+        leases[receiver]?.received(message, from: sender, at: now)
+    }
+
+    /// The group as a read finds it.
+    fileprivate func updated(_ node: NodeID) -> Group {
+        var group = self[node]
+        leases[node]?.update(&group)
+        return group
+    }
+
+    fileprivate func nodeHeartbeat() throws -> NodeHeartbeat {
+        let heartbeats = leases[n1]?.tick(at: now).messages.compactMap { sent -> NodeHeartbeat? in
+            if case .heartbeat(let heartbeat) = sent.message, sent.to == n2 { heartbeat } else { nil }
+        }
+        return try #require(heartbeats?.first)
+    }
+}
+
+@Suite("Groups without traffic")
+struct QuiescenceTests {
+    @Test func aQuiescentGroupSendsNothingAndCanBeReadEverywhere() throws {
+        var fixture = try Fixture.quiescent()
+        #expect(try fixture.run(for: 20_000) == 0)
+        #expect(fixture.updated(n1).leaseHolds(at: fixture.now))
+        #expect(fixture.updated(n2).staleness(at: fixture.now) == .milliseconds(50))
+    }
+
+    @Test func aQuiescentGroupExchangesHeartbeatsNowAndThen() throws {
+        var fixture = try Fixture.quiescent()
+        #expect((4...8).contains(try fixture.run(for: 60_000)))
+        #expect(fixture[n1].status.isQuiescent)
+    }
+
+    @Test func whatANodeHasGrantedBindsItsReplica() throws {
+        var fixture = try Fixture.quiescent()
+        let promised = fixture[n2].promised
+        let prepare = Message.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), released: nil))
+        fixture.pass(fixture.settings.lease)
+        fixture.handle(prepare, from: n3, at: n2)
+        #expect(fixture[n2].promised == promised)
+        fixture.pass(.milliseconds(10))
+        fixture.handle(prepare, from: n3, at: n2)
+        #expect(fixture[n2].promised > promised)
+    }
+
+    @Test func aNodeGrantsNothingForAReplicaThatIsAwake() throws {
+        var fixture = try Fixture.quiescent()
+        let end = fixture.now + fixture.settings.lease
+        for node in [n2, n3] { fixture.step(node, .wakeWanted) }
+        fixture.pass(.milliseconds(50))
+        fixture.carryOut(fixture.leases[n1]?.tick(at: fixture.now), at: n1)
+        #expect(!fixture.updated(n1).leaseHolds(at: end))
+        #expect(!fixture[n1].status.isQuiescent)
+    }
+
+    @Test func aQuiescentLeaderThatIsCutOffIsReplacedAsSoonAsAnyOther() throws {
+        var fixture = try Fixture.quiescent()
+        try fixture.run(for: 350, cutOff: [n1])
+        #expect(fixture[n2].leads != nil || fixture[n3].leads != nil)
+        #expect(!fixture.updated(n1).leaseHolds(at: fixture.now))
+    }
+
+    @Test func aFollowerThatMissedAWriteDoesNotTakeItsTableForFresh() throws {
+        var fixture = try Fixture.quiescent()
+        let writtenAt = fixture.now
+        fixture.propose(["a"], at: n1)
+        try fixture.settle { $0.to.node == n2 }
+        for _ in 0..<4 {
+            fixture.pass(.milliseconds(50))
+            fixture.carryOut(fixture.leases[n1]?.tick(at: fixture.now), at: n1)
+        }
+        #expect(try #require(fixture.updated(n2).staleness(at: fixture.now)) >= fixture.now - writtenAt)
+    }
+
+    @Test func aNodeDoesNotNameAGroupWhoseLeaseIsOver() throws {
+        let fixture = try Fixture.quiescent()
+        let output = try #require(fixture.leases[n1]?.tick(at: fixture.now + fixture.settings.lease))
+        #expect(output.messages.isEmpty && output.wake == [9])
+    }
+
+    @Test func ticketsAndProbesOfOtherProcessesDoNotCount() throws {
+        var fixture = try Fixture.quiescent()
+        fixture.pass(.milliseconds(50))
+        let (real, other) = (try fixture.nodeHeartbeat(), ProcessTime(process: 77, instant: fixture.now))
+        let (leader, follower) = (fixture.updated(n1), fixture.updated(n2))
+        _ = fixture.deliver(.reply(NodeHeartbeatReply(sentAt: other, groups: real.groups, probe: other)), from: n2, to: n1)
+        var heartbeat = NodeHeartbeat(sentAt: other, lease: real.lease, groups: real.groups, answeredProbe: real.answeredProbe)
+        _ = fixture.deliver(.heartbeat(heartbeat), from: n1, to: n2)
+        #expect(fixture.updated(n1) == leader && fixture.updated(n2) == follower)
+        heartbeat = NodeHeartbeat(sentAt: real.sentAt, lease: real.lease, groups: real.groups, answeredProbe: other)
+        _ = fixture.deliver(.heartbeat(heartbeat), from: n1, to: n2)
+        #expect(fixture.updated(n2).staleness(at: fixture.now) == follower.staleness(at: fixture.now))
+    }
+
+    @Test func aGroupIsQuiescentWithoutAMemberThatIsAwayAndWakesForIt() throws {
+        var fixture = try Fixture.quiescent()
+        let ballot = fixture[n1].leads
+        fixture.propose(["a"], at: n1)
+        try fixture.run(for: 4_000, cutOff: [n3])
+        #expect(fixture[n1].status.isQuiescent)
+        try fixture.run(for: 1_000)
+        #expect(fixture[n3].appliedUpTo == fixture[n1].appliedUpTo && fixture[n1].leads == ballot)
+    }
+
+    @Test func aPauseWakesAllGroupsOfANode() throws {
+        var fixture = try Fixture.quiescent()
+        let now = fixture.now
+        for node in [n1, n2] {
+            fixture.leases[node]?.pauseNoticed(at: now)
+            let output = try #require(fixture.leases[node]?.tick(at: now))
+            #expect(output.messages.isEmpty && output.wake == [9])
+        }
+    }
+}
