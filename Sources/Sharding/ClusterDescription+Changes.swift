@@ -1,4 +1,20 @@
 extension ClusterDescription {
+    /// False if another cluster file only places replicas elsewhere. These move while nodes run.
+    package func needsRestart(for next: ClusterDescription) -> Bool { withoutPlacement != next.withoutPlacement }
+
+    /// Whether another cluster file lets the same users and nodes in.
+    package func hasAccess(of other: ClusterDescription) -> Bool { encryption == other.encryption && plainUsers == other.plainUsers }
+
+    /// Wherever they stand in the file.
+    private var plainUsers: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }
+
+    private var withoutPlacement: ClusterDescription {
+        let shards = shards.map {
+            ShardDescription(id: $0.id, name: $0.name, keys: $0.keys, preferredLeader: $0.preferredLeader, source: $0.source)
+        }
+        return ClusterDescription(name: name, nodes: nodes, shards: shards, settings: settings, encryption: encryption, users: plainUsers)
+    }
+
     /// Why the nodes of this cluster can't go on with another cluster file. Nil if they can. While some have the old file and some the new one, they
     /// work together.
     package func obstacle(to next: ClusterDescription) -> String? {

@@ -3,10 +3,10 @@ import Node
 
 struct Apply: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Move replicas to the nodes that the cluster file names, while the cluster serves.",
+        abstract: "Change a running cluster to what the cluster file says.",
         discussion: """
-            Every node has to run with the same list of nodes. The command first prints what it is going to do. It can be interrupted at any \
-            time, and run again from anywhere.
+            The command gives the file to the nodes, splits shards, and moves replicas. It first prints what it is going to do. It can be \
+            interrupted at any time, and run again from anywhere.
             """)
 
     @Option(help: "The cluster file.", completion: .file())

@@ -58,6 +58,35 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func nodesTakeANewClusterFileOnlyWhereThatIsSafe() async throws {
+        try await withCluster(try Cluster()) { cluster in
+            try cluster.startAll()
+            guard cluster.waitUntilServing(seconds: 60) else { return }
+            func stored() throws -> String { try String(contentsOfFile: cluster.configuration, encoding: .utf8) }
+            func apply(_ text: String, wait: Int = 60, says expected: String) throws {
+                let (path, log) = (cluster.directory + "/next.yaml", cluster.directory + "/apply-\(text.count).log")
+                try text.write(toFile: path, atomically: true, encoding: .utf8)
+                _ = try ChildProcess([DecreeExecutable.path, "apply", "--config", path, "--wait", "\(wait)"], standardError: log).wait(
+                    seconds: 120)
+                let said = try String(contentsOfFile: log, encoding: .utf8)
+                cluster.expect(said.contains(expected), "decree apply does not say '\(expected)':\n\(said)")
+            }
+            let former = try stored()
+            try apply(former.replacing("\"b*\"", with: "\"c*\""), says: "gives keys to other shards")
+            try apply(former + "\nusers-file: other.acl\n", says: "only on the node's own machine")
+            try apply(former.replacing(/dc3: \{.*/, with: "dc3: removed"), says: "dc3 still has a replica")
+            cluster.expect(try stored() == former, "a file that was refused has been stored")
+
+            let next = former + "\nstaleness: 7s\n"
+            try apply(next, says: "dc3: runs with the new cluster file")
+            cluster.expect(cluster.waitUntilServing(seconds: 30), "the cluster does not serve with the new file")
+
+            cluster.kill([cluster.nodes[2]])
+            try apply(former + "\nstaleness: 17s\n", wait: 1, says: "would lose its majority while dc1 starts again")
+            cluster.expect(try stored() == next, "the nodes would not start with the file that they have taken")
+        }
+    }
+
     /// Half of a shard's keys get a shard of their own, while clients count in both halves and the node that moves them is killed.
     @Test(.timeLimit(.minutes(5))) func aShardIsSplitUnderLoad() async throws {
         try await withCluster(try Cluster()) { cluster in
@@ -75,8 +104,8 @@ extension ClusterTests {
                       half: { keys: "a:5..b", from: shard1, leader: dc2 }
                       shard2: { keys: "b*", leader: dc2 }
                     """)
-            // Nodes with the old and the new cluster file work together meanwhile.
-            for node in cluster.nodes {
+            // Nodes with the old and the new cluster file work together. The last one gets it from `decree apply`.
+            for node in cluster.nodes.dropLast() {
                 _ = cluster.terminate(node)
                 try cluster.start(node)
                 cluster.expect(cluster.waitUntilServing(seconds: 30), "the cluster does not serve after \(node.name) has got the new file")

@@ -114,6 +114,6 @@ extension ClusterBalance {
         }
         let advice = ClusterBalance(cluster, status).advice
         guard !advice.isEmpty else { return ["every node has about the same to do: there is nothing to change"] }
-        return advice.map(\.description) + ["write this into \(path), start the nodes again one after the other, and run decree apply"]
+        return advice.map(\.description) + ["write this into \(path), and run decree apply"]
     }
 }

@@ -2,11 +2,12 @@ import Foundation
 import RESP
 import Sharding
 
-/// `decree apply`: splits shards, and brings their replicas to the nodes that the cluster file names, while the cluster serves.
+/// `decree apply`: gives nodes the cluster file, splits shards, and brings their replicas to the nodes that the file names, while the cluster serves.
 package struct ClusterChange {
     private let cluster: ClusterDescription
     private let path: String
     private let access: NodeAccess
+    private let rollout: FileRollout
     private let waitSeconds: Int
     private let say: (String) -> Void
     /// What was last said of each shard.
@@ -29,6 +30,7 @@ package struct ClusterChange {
         cluster = try ClusterFile.cluster(at: configurationPath)
         path = configurationPath
         self.access = access
+        rollout = try FileRollout(path: configurationPath, cluster: cluster, access: access)
         self.waitSeconds = waitSeconds
         self.say = say
     }
@@ -37,16 +39,27 @@ package struct ClusterChange {
     package func showPlan() throws(ExitFailure) -> Bool {
         let status = ClusterStatus.gather(cluster, access)
         try check(status)
-        let (keyMoves, moves) = (keyMoves(status), moves(status))
+        let restarted = rollout.restarted
+        // New nodes can join only once the others have the file.
+        if restarted.isEmpty {
+            try checkMajorities(status)
+        } else {
+            say("\(restarted.joined(separator: ", ")): will start again with \(path), one after the other; their clients have to reconnect")
+        }
+        let keyMoves = keyMoves(status)
+        // A shard that no node knows yet begins where it is wanted.
+        let moves = moves(status).filter { restarted.isEmpty || !$0.present.isEmpty }
         for move in keyMoves { say(move.description) }
         for move in moves { say(move.description) }
-        let isDone = keyMoves.isEmpty && moves.isEmpty
+        let isDone = restarted.isEmpty && keyMoves.isEmpty && moves.isEmpty
         if isDone { say("every shard is where \(path) wants it: there is nothing to do") }
         return !isDone
     }
 
     /// Returns once every shard is where it should be.
     package mutating func run() throws(ExitFailure) {
+        try rollout.run(waitSeconds: waitSeconds, say: say)
+        try checkMajorities(ClusterStatus.gather(cluster, access))
         var deadline = time(nil) + waitSeconds
         while true {
             let status = ClusterStatus.gather(cluster, access)
@@ -89,7 +102,7 @@ package struct ClusterChange {
             }
             let (nodes, shards) = (document.nodes.map(\.name), document.shards.map { "\($0.name) (\($0.keys))" })
             let areSame = nodes == cluster.nodes.map(\.name) && shards == cluster.shards.map { "\($0.name) (\($0.keys.text))" }
-            guard areSame else {
+            guard areSame || rollout.restarted.contains(node.name) else {
                 throw .configuration(
                     "\(node.name) runs with another cluster file, which has the nodes \(nodes.joined(separator: ", ")) and the shards "
                         + "\(shards.prefix(16).joined(separator: ", ")): give it \(path), start it again, and run this again")
@@ -99,16 +112,30 @@ package struct ClusterChange {
     }
 
     private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
+        // Only a node with the former file still knows the name of a removed one.
+        let voters = rollout.restarted.compactMap { status.replica(of: shard.name, on: $0) }.max { $0.configuration < $1.configuration }?
+            .voters
+        if let removed = voters?.first(where: { cluster.node(named: $0) == nil }) {
+            throw .configuration(
+                "\(removed) still has a replica of \(shard.name): keep the node in \(path) until decree apply has moved that")
+        }
         let move = ReplicaMove(shard, of: cluster, status)
         guard Set(move.present) != Set(move.wanted), !move.present.isEmpty else { return }
-        let silent = move.wanted.filter { name in status.nodes.contains { $0.name == name && $0.status == nil } }
-        guard silent.count * 2 < move.wanted.count else {
-            throw .unavailable("\(shard.name) would lose its majority: \(silent.joined(separator: ", ")) do not answer")
-        }
         func datacenters(_ names: [String]) -> Set<String> { Set(names.compactMap { cluster.node(named: $0)?.datacenter }) }
         if let only = datacenters(move.wanted).first, datacenters(move.wanted).count == 1, datacenters(move.present).count > 1 {
             throw .configuration(
                 "\(shard.name) would have all its replicas in \(only), and be lost with it: name nodes of several datacenters in \(path)")
+        }
+    }
+
+    private func checkMajorities(_ status: ClusterStatus) throws(ExitFailure) {
+        for move in moves(status) where Set(move.present) != Set(move.wanted) && !move.present.isEmpty {
+            let silent = move.wanted.filter { name in status.nodes.contains { $0.name == name && $0.status == nil } }
+            guard silent.count * 2 < move.wanted.count else {
+                throw .unavailable(
+                    "\(move.shard) would lose its majority: \(silent.joined(separator: ", ")) do not answer; start them, and run this again"
+                )
+            }
         }
     }
 

@@ -52,7 +52,7 @@ package struct JoinedCluster {
             let names = cluster.nodes.map(\.name).joined(separator: ", ")
             throw ConfigurationProblem(
                 file: "the cluster file of \(access.endpoint)", line: nil,
-                text: "has no node '\(nodeName)': the nodes are \(names). Add it there, and start that node again")
+                text: "has no node '\(nodeName)': the nodes are \(names). Add it to the cluster file, and run decree apply")
         } catch {
             throw .configuration("\(error)")
         }

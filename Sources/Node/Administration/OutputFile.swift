@@ -8,9 +8,9 @@ struct OutputFile: ~Copyable {
     private var partPath: String { path + ".part" }
 
     /// Overwrites a `.part` file that an earlier attempt has left.
-    init(_ path: String) throws(ExitFailure) {
+    init(_ path: String, mode: mode_t = 0o644) throws(ExitFailure) {
         self.path = path
-        descriptor = open(path + ".part", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+        descriptor = open(path + ".part", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw Self.failure("make", path + ".part") }
     }
 

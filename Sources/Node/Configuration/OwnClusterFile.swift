@@ -1,6 +1,7 @@
 import Foundation
 import Sharding
 import Storage
+import Synchronization
 
 /// The cluster file that a node runs with. `decree apply` can give the node another one, which takes its place on the disk. The node then starts again with
 /// that. The former file is kept beside it.
@@ -18,17 +19,31 @@ struct OwnClusterFile: Sendable {
         guard let startAgain else {
             throw .unavailable("this node runs inside another program: give \(path) to it yourself, and start it again")
         }
-        try check(next)
-        guard next != (try? FileText.read(path)) else { return startAgain(false) }
-        try keepFormer()
-        let file = try OutputFile(path)
-        try file.write(Array(next.utf8))
-        try file.finish()
-        startAgain(true)
+        try Self.changes.withLock { (_) throws(ExitFailure) in
+            let isNew = next != (try? FileText.read(path))
+            let nextCluster = try checked(next, isOnDisk: !isNew)
+            if isNew { try store(next) }
+            if cluster.needsRestart(for: nextCluster) { startAgain(isNew) }
+        }
+    }
+
+    private static let changes = Mutex(())
+
+    private func store(_ next: String) throws(ExitFailure) {
+        do throws(ExitFailure) {
+            // The file may hold hashes of passwords.
+            var former = stat()
+            let file = try OutputFile(path, mode: stat(path, &former) == 0 ? former.st_mode & 0o777 : 0o600)
+            try file.write(Array(next.utf8))
+            try keepFormer()
+            try file.finish()
+        } catch {
+            throw .inputOutput("\(error); put the new file at \(path) yourself, and try again")
+        }
     }
 
     /// Throws if the node could not start with the file.
-    private func check(_ next: String) throws(ExitFailure) {
+    private func checked(_ next: String, isOnDisk: Bool) throws(ExitFailure) -> ClusterDescription {
         let cluster: ClusterDescription
         do throws(ConfigurationProblem) { cluster = try ClusterFile.parse(next, file: "the new cluster file") } catch {
             throw .configuration("\(error)")
@@ -38,7 +53,12 @@ struct OwnClusterFile: Sendable {
             throw .configuration("the new cluster file does not have \(nodeName) any more: stop that node")
         }
         do throws(StorageError) { try NodeStorage.checkFits(directory, cluster) } catch { throw ExitFailure(error) }
+        // A client must not choose which files of this machine the node reads, or who gets in.
+        guard isOnDisk || cluster.hasAccess(of: self.cluster) else {
+            throw .configuration("tls and users change only on the node's own machine: put the new file at \(path) there, and try again")
+        }
         _ = try AccessFiles.read(path, cluster, node)
+        return cluster
     }
 
     private static func formerPath(_ path: String) -> String { path + ".former" }

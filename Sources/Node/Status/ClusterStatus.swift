@@ -45,11 +45,13 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         return ClusterStatus(cluster: first.cluster, nodes: answers)
     }
 
-    /// Asks every node that a cluster file names.
-    static func gather(_ cluster: ClusterDescription, _ access: NodeAccess) -> ClusterStatus {
+    /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
+    static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus {
         let answers = cluster.nodes.map { node in
             var answer = Answer(name: node.name, datacenter: node.datacenter, client: node.client.description)
-            do throws(QueryError) { answer.status = try status(of: node.client, access) } catch { answer.error = error.description }
+            do throws(QueryError) { answer.status = try status(of: addresses[node.name] ?? node.client, access) } catch {
+                answer.error = error.description
+            }
             return answer
         }
         return ClusterStatus(cluster: cluster.name, nodes: answers)
