@@ -31,6 +31,8 @@ struct ExpiryQueue: Sendable {
     private var rows = Heap<ExpiringRow>()
     /// Every row up to here is in `rows`, or has been taken out.
     private(set) var loadedUpTo = ExpiringRow.Place.first
+    /// When the last row expired that was taken out to be deleted.
+    var takenUpTo: UInt64 = 0
 
     init() {}
 

@@ -7,7 +7,8 @@ extension OverlaidRows {
 
     /// False also if nobody knows.
     func isNothingExpired(at time: UInt64) -> Bool {
-        guard let queue = memory.expiring else { return false }
+        // Rows that have left the queue are there until the entry that deletes them is applied.
+        guard let queue = memory.expiring, queue.takenUpTo <= memory.time else { return false }
         return queue.first.map { $0.place.expiresAt > time } ?? !queue.needsLoad
     }
 
@@ -24,6 +25,7 @@ extension OverlaidRows {
             if isCurrent(next) {
                 guard next.place.expiresAt <= time, keys.count < limit else { break }
                 keys.append(next.key)
+                queue.takenUpTo = max(queue.takenUpTo, next.place.expiresAt)
             }
             _ = queue.popFirst()
         }
