@@ -46,6 +46,7 @@ package struct KeyEvent: Hashable, Sendable {
         self.letter = letter
     }
 
+    package static let new = KeyEvent("new", "n")
     package static let set = KeyEvent("set", "$")
     package static let append = KeyEvent("append", "$")
     package static let incrby = KeyEvent("incrby", "$")

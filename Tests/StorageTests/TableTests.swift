@@ -286,11 +286,12 @@ import Testing
         #expect(apply(3, .increment(key: bytes("a"), by: 1)) == changes(("a", [.incrby])))
         #expect(apply(4, .delete(keys: [bytes("b")])) == nil, "nothing has changed")
         #expect(
-            apply(5, .rename(key: bytes("a"), destination: bytes("b"), replaces: true)) == changes(("a", [.renameFrom]), ("b", [.renameTo]))
+            apply(5, .rename(key: bytes("a"), destination: bytes("b"), replaces: true))
+                == changes(("a", [.renameFrom]), ("b", [.new, .renameTo]))
         )
         let expiring = Mutation.setForTime(key: bytes("c"), value: [], condition: .always, returnsPrevious: false, .until(600))
         let both = Transaction(conditions: [], commands: [.mutation(expiring), .mutation(.delete(keys: [bytes("b")]))])
-        #expect(apply(6, .transaction(both)) == changes(("c", [.set, .expire]), ("b", [.del])))
+        #expect(apply(6, .transaction(both)) == changes(("c", [.new, .set, .expire]), ("b", [.del])))
         replica.table.reportChanges(false)
         #expect(apply(7, set) == nil)
         replica.close()
@@ -332,6 +333,10 @@ import Testing
         replica.table.apply([expiring(705, "sooner", after: 10)])
         #expect(recorder.seen.expiries.last == TableExpiry(time: 7050, next: 7060, expired: nil))
         #expect(answer(.count, replica, recorder) == .integer(2))
+        // The entry that deletes the key is still on its way.
+        #expect(allExpired(at: 7070) == [bytes("sooner")])
+        replica.table.read([.get(key: bytes("sooner"))], at: ReadTime(time: 7070, followsLog: true))
+        #expect(recorder.seen.answers.last == .failed(.expiryPending))
     }
 
     /// The leader before it may have found them, and not lived to delete them.

@@ -31,7 +31,7 @@ struct KeyspaceEvents: Hashable {
         return (hasAll ? "A" : Self.letters.filter(letters.contains)) + Self.others.filter(letters.contains)
     }
 
-    var isOff: Bool { letters.isDisjoint(with: "KE") || letters.isDisjoint(with: Self.letters) }
+    var isOff: Bool { letters.isDisjoint(with: "KE") || letters.isDisjoint(with: Self.letters + "n") }
 
     /// The messages about a change.
     func publications(_ change: KeyChange) -> [Publication] {

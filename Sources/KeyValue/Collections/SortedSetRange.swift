@@ -75,6 +75,9 @@ package struct SortedSetRange: Hashable, Sendable {
 }
 
 extension SortedSetRange {
+    /// Redis walks through a set of this size. So a range of names works there also where scores differ, but ascend with the names.
+    private static let walkedMax = 128
+
     /// Where its members stand, without regard to offset and count. Nil if it is empty.
     func places(in collection: Collection, _ rows: some ReadableRows) throws -> ElementRange? {
         let range: ElementRange
@@ -84,6 +87,12 @@ extension SortedSetRange {
             range = place
         case .scores(let lower, let upper):
             range = RankIndex.places(from: Self.lower(lower), to: Self.upper(upper), isReversed: isReversed)
+        case .names(let lower, let upper) where collection.count <= Self.walkedMax:
+            let all = try rows.elements(in: RankIndex.places(from: [], to: nil), of: collection, limit: Self.walkedMax)
+            let run = all.map { [UInt8](RankIndex.entry(at: $0.place)) }
+                .drop { lower.excludes($0.dropFirst(8), asUpper: false) }.prefix { !upper.excludes($0.dropFirst(8), asUpper: true) }
+            guard let first = run.first, let last = run.last else { return nil }
+            range = RankIndex.places(from: first, to: last + [0], isReversed: isReversed)
         case .names(let lower, let upper):
             // By name makes sense only where all scores are equal, so the first one is everybody's.
             guard let first = try rows.elements(in: RankIndex.places(from: [], to: nil), of: collection, limit: 1).first else { return nil }
@@ -178,4 +187,12 @@ extension ReadableRows {
     }
 
     private static var skippedOneByOneMax: Int64 { 128 }
+}
+
+extension SortedSetRange.Bound where Value == [UInt8] {
+    fileprivate func excludes(_ name: ArraySlice<UInt8>, asUpper: Bool) -> Bool {
+        guard let value else { return false }
+        if case .without = self, name.elementsEqual(value) { return true }
+        return asUpper ? value.lexicographicallyPrecedes(name) : name.lexicographicallyPrecedes(value)
+    }
 }

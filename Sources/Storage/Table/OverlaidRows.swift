@@ -36,7 +36,7 @@ struct OverlaidRows: Rows {
     var memory: Memory
     let stored: StoredRows
     /// What has been written or removed since the last look, if somebody wants to know.
-    private var noted: [(key: [UInt8], isRemoved: Bool)]?
+    private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isNotedAnew = false
     private var notedElements: [ElementChange] = []
 
@@ -70,7 +70,10 @@ struct OverlaidRows: Rows {
             isNotedAnew = false
             notedElements = []
         }
-        let changes = noted.map { KeyChange(key: $0.key, events: mutation.events(of: $0.key, isRemoved: $0.isRemoved)) }
+        let changes = noted.map { key, isRemoved, isNew in
+            let events = mutation.events(of: key, isRemoved: isRemoved)
+            return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
+        }
         return KeyChanges(changes, isAnew: isNotedAnew, elements: notedElements)
     }
 
@@ -158,9 +161,9 @@ struct OverlaidRows: Rows {
     /// Looks for the old row first, since its checksum has to leave the hash.
     mutating func put(_ key: [UInt8], _ content: RowContent, _ expiry: Expiry, _ slot: UInt64) throws {
         let kind = content.kind
-        note(key, isRemoved: false)
         let hashed = HashedKey(key)
         var (found, writtenID) = try standing(hashed)
+        note(key, isRemoved: false, isNew: found.map { isDue($0.keyExpiresAt, at: memory.time) } ?? true)
         if let old = found, old.kind != kind || isDue(old.keyExpiresAt, at: memory.time) {
             try remove(old, hashed, writtenID: writtenID)
             found = nil
@@ -223,10 +226,10 @@ struct OverlaidRows: Rows {
     }
 
     /// Only the last change of a key counts: one that is written anew has not been removed.
-    mutating func note(_ key: [UInt8], isRemoved: Bool) {
+    mutating func note(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
         guard noted != nil else { return }
-        if noted?.last?.key == key { noted?.removeLast() }
-        noted?.append((key, isRemoved))
+        let earlier = noted?.last?.key == key ? noted?.removeLast() : nil
+        noted?.append((key, isRemoved, isNew || earlier?.isNew ?? false))
     }
 
     mutating func noteElement(at place: [UInt8], of collection: UInt64) {
