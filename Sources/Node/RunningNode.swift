@@ -106,6 +106,9 @@ package final class RunningNode: Sendable {
     }
 
     private static func tellExpiry(_ encryption: Encryption, _ log: Logger) {
+        guard encryption.expiresAt.timeIntervalSinceNow > 0 else {
+            return log.error("this node's certificate has expired, so peers and clients refuse it: make new ones with decree certificates")
+        }
         let days = Int(encryption.expiresAt.timeIntervalSinceNow / 86_400)
         if days < 30 { log.warning("this node's certificate expires in \(days) days: make new ones with decree certificates") }
     }
