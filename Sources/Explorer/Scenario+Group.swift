@@ -23,7 +23,7 @@ extension Scenario {
     }
 
     func leases(of replica: ReplicaIdentity) -> NodeLeases? {
-        settings.idleAfter < .zero ? NodeLeases(process: replica.boot.rawValue, settings: settings) : nil
+        settings.quiescentAfter < .zero ? NodeLeases(process: replica.boot.rawValue, settings: settings) : nil
     }
 
     /// The replicas of a group that has just been bootstrapped. Each knows the others' lives.

@@ -90,7 +90,7 @@ extension Settings {
     static var quiescent: Settings {
         var settings = bounded
         settings.lease = TimeSpan(nanoseconds: 2 * Scenario.unit - 1)
-        settings.idleAfter = TimeSpan(nanoseconds: -1)
+        settings.quiescentAfter = TimeSpan(nanoseconds: -1)
         return settings
     }
 

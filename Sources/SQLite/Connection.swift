@@ -72,6 +72,9 @@ package struct Connection: ~Copyable {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }
 
+    /// Frees the cached pages that nothing uses at the moment.
+    package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
+
     /// Frames in the write-ahead log after this connection's last commit.
     package var framesInLog: Int { database.framesInLog }
     /// Commits by this connection that wrote something.

@@ -13,10 +13,26 @@ final class DatagramHandler: ChannelInboundHandler {
 
     /// Held until the channel lets go of this handler.
     private let delegate: any DatagramDelegate
+    /// How many datagrams have been read in this turn of the event loop.
+    private var count = 0
+    private var isBehind = false
 
     init(delegate: any DatagramDelegate) { self.delegate = delegate }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) { delegate.received(datagram: unwrapInboundIn(data).data) }
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        count += 1
+        delegate.received(datagram: unwrapInboundIn(data).data)
+    }
+
+    /// The timers of a thousand groups send more in one turn than one call reads. Their answers would wait in the socket for longer and longer,
+    /// until leaders step down. So after a call that was full, the next turn reads on.
+    func channelReadComplete(context: ChannelHandlerContext) {
+        defer { count = 0 }
+        guard isBehind != (count >= DatagramSocket.readCount) else { return }
+        isBehind.toggle()
+        let calls = UInt(isBehind ? DatagramSocket.callsMax : 1)
+        try? context.channel.syncOptions?.setOption(.maxMessagesPerRead, value: calls)
+    }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { delegate.datagramErrorCaught() }
 
@@ -26,7 +42,8 @@ final class DatagramHandler: ChannelInboundHandler {
 /// The node's one datagram socket.
 enum DatagramSocket {
     /// How many datagrams one system call reads.
-    private static let readCount = 32
+    fileprivate static let readCount = 32
+    fileprivate static let callsMax = 32
     /// The room for each datagram. A longer one is cut off, and fails its checksum.
     private static let readByteCount = 2048
     /// The kernel needs this much room, so that bursts of many shards are not lost.

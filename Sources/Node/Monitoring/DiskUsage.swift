@@ -13,6 +13,7 @@ final class DiskUsage: Sendable {
     private struct State {
         var sizes = Sizes()
         var isLooking = false
+        var nextLook = DispatchTime.now()
     }
 
     private let directory: String
@@ -29,18 +30,19 @@ final class DiskUsage: Sendable {
 
     var sizes: Sizes { state.withLock { $0.sizes } }
 
-    /// Looks again, soon.
+    /// Looks again, soon. With many shards a look takes long, and comes more rarely.
     func refresh() {
-        let isLooking = state.withLock { state in
-            defer { state.isLooking = true }
-            return state.isLooking
+        let isDue = state.withLock { state in
+            guard !state.isLooking, .now() >= state.nextLook else { return false }
+            state.isLooking = true
+            return true
         }
-        if !isLooking { queue.async { [self] in look() } }
+        if isDue { queue.async { [self] in look() } }
     }
 
     private func look() {
         let replicas = shardNames.map { ReplicaSizes(of: "\(directory)/\($0)", fileSystem) }
         let sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory))
-        state.withLock { $0 = State(sizes: sizes) }
+        state.withLock { $0 = State(sizes: sizes, nextLook: .now() + .milliseconds(20 * shardNames.count)) }
     }
 }

@@ -35,7 +35,10 @@ extension Group {
     mutating func tickBootstrap(_ now: Instant, _ output: inout Output) {
         guard now >= bootstrap.nextIntroduction else { return }
         let isIdle = stage == .notMember && awaited == nil
-        bootstrap.nextIntroduction = now + (isIdle ? settings.introductionInterval * 10 : settings.introductionInterval)
+        let longest = settings.introductionInterval * 10
+        // A peer that starts late introduces itself. Until then, a thousand groups must not take the time that it needs to start.
+        let waiting = stage == .notMember ? .zero : min((now - listensUntil) / 2, longest)
+        bootstrap.nextIntroduction = now + (isIdle ? longest : max(waiting, settings.introductionInterval))
         for node in firstMembers where node != identity.node { introduce(to: node, wantsAnswer: true, &output) }
         if looksElsewhere {
             for node in otherNodes where !bootstrap.without.contains(node) { introduce(to: node, wantsAnswer: true, &output) }

@@ -30,7 +30,7 @@ extension Group {
         let interval = isIdle ? settings.heartbeatInterval * 2 : settings.heartbeatInterval
         leadership?.nextHeartbeat = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
         leadership?.heartbeatAt = now
-        let offer = offerQuiescence(isIdle: isIdle, now)
+        let offer = offerQuiescence(now)
         let holds = leaseHolds(at: now)
         let confirmed = confirmedAt
         if current.isReady, let confirmed {

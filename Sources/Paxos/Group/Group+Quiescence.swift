@@ -24,8 +24,8 @@ extension Group {
     // MARK: The leader
 
     /// The ticket for the next heartbeats, if they are to offer quiescence.
-    mutating func offerQuiescence(isIdle: Bool, _ now: Instant) -> GroupTicket? {
-        guard let ticket, isIdle, hasNothingToDo(now) else {
+    mutating func offerQuiescence(_ now: Instant) -> GroupTicket? {
+        guard let ticket, hasNothingToDo(now) else {
             wake()
             return nil
         }
@@ -49,8 +49,10 @@ extension Group {
 
     /// Whether ticks would do nothing but send heartbeats.
     private func hasNothingToDo(_ now: Instant) -> Bool {
-        guard let current = leadership, current.transfer == nil, appliedUpTo == current.last, oldestWriteAt == nil, hasRoom,
-            leaseHolds(at: now), !isConfigurationPending, now >= wantedMembers?.until ?? now, supportedByAll(now) ?? level <= level
+        guard let current = leadership, current.isReady, current.transfer == nil, appliedUpTo == current.last, oldestWriteAt == nil,
+            hasRoom,
+            current.progress.allSatisfy({ now - $0.sentAt > settings.quiescentAfter }), leaseHolds(at: now), !isConfigurationPending,
+            now >= wantedMembers?.until ?? now, supportedByAll(now) ?? level <= level
         else { return false }
         return current.progress.allSatisfy { peer in
             let isCurrent = peer.acknowledged == current.last && peer.appliedUpTo == current.last

@@ -2,8 +2,10 @@
 package struct Settings: Hashable, Sendable {
     /// How often a leader sends heartbeats. Several fit into a lease, so that one may be lost.
     package var heartbeatInterval = TimeSpan.milliseconds(50)
-    /// A leader that has sent no entries for so long offers quiescence, and sends half as many heartbeats until all have taken it.
+    /// A leader that has sent no entries for so long sends half as many heartbeats.
     package var idleAfter = TimeSpan.milliseconds(2000)
+    /// A leader that has sent no entries for so long offers quiescence. To wake costs nothing, so this is short.
+    package var quiescentAfter = TimeSpan.milliseconds(150)
     /// A quiescent group exchanges heartbeats of its own at least this often. They carry the time by which keys expire.
     package var quiescenceMax = TimeSpan.milliseconds(60_000)
     /// How long a heartbeat's grants let the leader answer reads alone. A restarted replica always waits until such a lease must be over.

@@ -89,7 +89,7 @@ package final class Simulation {
             ?? (options.omissions.smallLimits ? SimulationLimits() : SimulationLimits(seed: options.seed, isWide: network.isWide))
         // With a small α, a new configuration governs before the run ends.
         if options.hasAbsence || options.changesMembers { limits.group.alpha = 16 }
-        if options.hasLulls { (limits.group.idleAfter, limits.group.quiescenceMax) = (.milliseconds(60), .milliseconds(4_000)) }
+        if options.hasLulls { (limits.group.quiescentAfter, limits.group.quiescenceMax) = (.milliseconds(20), .milliseconds(4_000)) }
         self.limits = limits
         loadCheck = LoadCheck(limits)
         let alpha = limits.group.alpha

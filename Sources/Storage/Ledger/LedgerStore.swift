@@ -228,6 +228,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             // A file shrinks only at a checkpoint.
             try file.checkpointIfDue(
                 isWanted: isIdle && !file.compaction.hasRoom || isResting && !hasMore && file.compaction.hasGivenBack)
+            if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && obstacle == nil
         }
         if let hasMore { lookLater(hasMore ? Self.shortLookInterval : state.withLock { $0.pause }) }

@@ -99,6 +99,7 @@ struct TableFile: ~Copyable {
         let isThrough = try stored(path) { () throws(SQLiteError) in try scrub.step() }
         guard isThrough else { return 1 }
         scrubPause = scrubbedUpTo == committedUpTo ? min(2 * scrubPause, Self.scrubPauseMax) : 1
+        if scrubbedUpTo == committedUpTo { connection.releaseCache() }
         scrubbedUpTo = committedUpTo
         return scrubPause
     }
