@@ -1,7 +1,9 @@
 import Foundation
 import KeyValue
+import Migrations
 import Paxos
 import Replica
+import SQLite
 import Storage
 import Testing
 
@@ -255,6 +257,17 @@ import Testing
         #expect(error?.description.contains("feature level 99") == true)
         #expect(error?.description.hasSuffix("start decree 0.9.0 or newer on it") == true)
         #expect(try shell(replicas.ledgerPath, "SELECT boot FROM identity") == before, "left as it was found")
+    }
+
+    @Test func aNewFileHasTheSchemaThatAllMigrationsMake() throws {
+        try replicas.open().close()
+        let schema = "SELECT group_concat(sql, ';') FROM (SELECT sql FROM sqlite_schema ORDER BY name)"
+        for (path, migrations) in [(replicas.ledgerPath, Migration.ledger), (replicas.tablePath(), Migration.table)] {
+            let migrated = try Connection(path: path + ".model", access: .readWrite, busyTimeout: 0)
+            for migration in migrations { try migrated.execute(String(decoding: migration.sql, as: UTF8.self)) }
+            let (expected, found) = (try migrated.text(schema), try Connection(path: path, access: .readOnly, busyTimeout: 0).text(schema))
+            #expect(expected != nil && found == expected)
+        }
     }
 
     @Test func anEditedMigrationIsRefused() throws {

@@ -41,16 +41,22 @@ enum Schema {
             let transaction = try connection.begin()
             // Read the version again: another process may have been faster.
             let version = try connection.integer("PRAGMA user_version") ?? 0
-            for migration in kind.migrations where migration.number > Int(version) {
-                try connection.execute(String(decoding: migration.sql, as: UTF8.self))
-                try fill(connection, kind, after: migration)
-                try record(migration, connection)
-                try connection.execute("PRAGMA user_version = \(migration.number)")
-            }
+            if version == 0 { try connection.execute(try script(forNew: kind)) } else { try migrate(connection, kind, from: Int(version)) }
             try connection.execute("PRAGMA application_id = \(kind.applicationID)")
             try transaction.commit()
         }
     }
+
+    static func migrate(_ connection: borrowing Connection, _ kind: DatabaseKind, from version: Int) throws(SQLiteError) {
+        for migration in kind.migrations where migration.number > version {
+            try connection.execute(String(decoding: migration.sql, as: UTF8.self))
+            try fill(connection, kind, after: migration)
+            try record(migration, connection)
+            try connection.execute("PRAGMA user_version = \(migration.number)")
+        }
+    }
+
+    static let now = "strftime('%Y-%m-%d %H:%M:%S', 'now')"
 
     /// Records a script that was applied. The column `release` exists since the fourth script of each kind.
     private static func record(_ migration: Migration, _ connection: borrowing Connection) throws(SQLiteError) {
@@ -58,7 +64,7 @@ enum Schema {
         let record = try connection.prepare(
             """
             INSERT INTO migrations (number, name, checksum, applied_at\(hasRelease ? ", release" : ""))
-            VALUES (?1, ?2, ?3, strftime('%Y-%m-%d %H:%M:%S', 'now')\(hasRelease ? ", ?4" : ""))
+            VALUES (?1, ?2, ?3, \(now)\(hasRelease ? ", ?4" : ""))
             """)
         try record.bind(Int64(migration.number), at: 1)
         try record.bind(migration.name, at: 2)
