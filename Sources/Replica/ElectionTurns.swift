@@ -9,12 +9,16 @@ package final class ElectionTurns {
     private var electedAt: [NodeID: Instant] = [:]
 
     /// A node that wins one election after the other will soon come to its next group.
-    private static let patience = TimeSpan.milliseconds(500)
+    private static let nextElectionWithin = TimeSpan.milliseconds(500)
     /// It may never come, though.
-    private static let patienceMax = TimeSpan.milliseconds(5000)
+    private static let waitMax = TimeSpan.milliseconds(20_000)
 
     /// Other nodes may still be opening their files until then.
     private var othersStartUntil = Instant.zero
+
+    /// The target of a handover stands at once. So the leaders of this node begin their handovers one after the other.
+    private var nextHandoverAt = Instant.zero
+    private static let handoverInterval = TimeSpan.milliseconds(10)
 
     package init(candidatesMax: Int = 32) { self.candidatesMax = candidatesMax }
 
@@ -27,9 +31,13 @@ package final class ElectionTurns {
     /// over soon.
     package func mayStand(for preferred: NodeID?, since: Instant, at now: Instant) -> Bool {
         guard candidateCount < candidatesMax else { return false }
-        guard let preferred, now - since < Self.patienceMax else { return true }
-        return now >= othersStartUntil && electedAt[preferred].map { now - $0 >= Self.patience } ?? true
+        guard let preferred, now - since < Self.waitMax else { return true }
+        return now >= othersStartUntil && electedAt[preferred].map { now - $0 >= Self.nextElectionWithin } ?? true
     }
+
+    package func mayHandOver(at now: Instant) -> Bool { now >= nextHandoverAt }
+
+    package func handsOver(at now: Instant) { nextHandoverAt = now + Self.handoverInterval }
 
     package func changed(from wasCandidate: Bool, to isCandidate: Bool) {
         guard wasCandidate != isCandidate else { return }

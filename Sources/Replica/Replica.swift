@@ -11,6 +11,8 @@ final class Replica {
     /// Of the last step too; nil until a read asks.
     private var knownReadStatus: ReadStatus?
     private let messageBytesMax: Int
+    /// The node that should lead, unless it is this one.
+    private let preferredPeer: NodeID?
     private let stalenessMax: TimeSpan
     private let limits: ShardLimits
     private let ledger: any LedgerPort
@@ -78,6 +80,7 @@ final class Replica {
         self.group = group
         status = group.status
         messageBytesMax = group.settings.messageBytesMax
+        preferredPeer = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
         handedUpTo = group.handedUpTo
         self.compactedUpTo = compactedUpTo
         compaction = CompactionPolicy(tailSlots: limits.logTailSlots)
@@ -316,8 +319,8 @@ final class Replica {
     }
 
     private var mayStand: Bool {
-        let preferred = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
-        return elections.mayStand(for: preferred, since: ledAt, at: timing.now)
+        guard status.leads == nil else { return elections.mayHandOver(at: timing.now) }
+        return elections.mayStand(for: preferredPeer, since: ledAt, at: timing.now)
     }
 
     /// Before a lease, or the age of the table, is relied on.
@@ -391,7 +394,10 @@ final class Replica {
         if status.leads != nil { feedTable() }
         for request in output.reads { serve(request) }
         if let need = output.snapshotWanted { requests.append(.snapshot(need)) }
-        for notice in output.notices { requests.append(.notice(notice)) }
+        for notice in output.notices {
+            if case .handsOver = notice { elections.handsOver(at: timing.now) }
+            requests.append(.notice(notice))
+        }
         if !proposals.isEmpty || reads.hasWaiting { timing.requestTurn() }
         while let next = reads.nextConfirmed(leads: status.leads, confirmedAt: { group.confirmedAt }) { act(on: next) }
         return output.notices

@@ -54,7 +54,10 @@ package final class SerialThread: StorageExecutor {
     }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
-        let deadline = DispatchTime.now() + .nanoseconds(Int(delay.nanoseconds))
+        // Work comes up to an eighth late, so that one wake-up serves many files.
+        let grid = UInt64(max(1, delay.nanoseconds / 8))
+        let earliest = (DispatchTime.now() + .nanoseconds(Int(delay.nanoseconds))).uptimeNanoseconds
+        let deadline = DispatchTime(uptimeNanoseconds: (earliest / grid + 1) * grid)
         let wakes = state.withLock { state in
             let isFirst = state.delayed.min.map { deadline < $0.deadline } ?? true
             state.delayedCount += 1

@@ -65,6 +65,20 @@ private let n3 = NodeID(rawValue: 3)
         #expect(group.step(.ticked(random: 0), at: group.deadline).status.isCandidate)
     }
 
+    @Test func aCandidateWaitsForItsOwnSlowDisk() throws {
+        var fixture = try Fixture()
+        fixture.stalled = [n1]
+        try fixture.elect(n1)
+        let ballot = fixture[n1].promised
+        fixture.pass(fixture.settings.candidacyTimeout * 2)
+        fixture.tick(n1)
+        fixture.stalled = []
+        try fixture.sync(n1)
+        fixture.tick(n1)
+        try fixture.settle()
+        #expect(fixture[n1].leads == ballot)
+    }
+
     @Test func whoseTableIsNotRolledForwardDoesNotStand() throws {
         var settings = Settings()
         settings.chosenLagSlotsMax = 1

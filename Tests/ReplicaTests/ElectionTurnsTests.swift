@@ -25,10 +25,16 @@ import Testing
         #expect(!turns.mayStand(for: other, since: at(1000), at: at(1499)), "it may still be opening its files")
         #expect(turns.mayStand(for: nil, since: at(1000), at: at(1001)))
         #expect(turns.mayStand(for: other, since: at(1000), at: at(1500)))
-        for time: Int64 in stride(from: 1500, to: 7000, by: 300) {
+        for time: Int64 in stride(from: 1500, to: 22_000, by: 300) {
             turns.elected(other, at: at(time))
-            #expect(turns.mayStand(for: other, since: at(1000), at: at(time + 299)) == (time + 299 >= 6000), "it does not come for ever")
+            #expect(turns.mayStand(for: other, since: at(1000), at: at(time + 299)) == (time + 299 >= 21_000), "it does not come for ever")
         }
-        #expect(turns.mayStand(for: other, since: at(7000), at: at(8000)), "it has not been elected for a while")
+        #expect(turns.mayStand(for: other, since: at(22_000), at: at(23_000)), "it has not been elected for a while")
+    }
+
+    @Test func handoversBeginOneAfterTheOther() {
+        let turns = ElectionTurns()
+        turns.handsOver(at: at(100))
+        #expect(!turns.mayHandOver(at: at(109)) && turns.mayHandOver(at: at(110)))
     }
 }

@@ -36,8 +36,12 @@ struct Candidacy: Hashable, Sendable {
         var receivedFirst: UInt16 { (0..<parts).first { !received.contains($0) } ?? parts }
     }
 
-    /// When the candidate gives up, because no answer or no part has arrived for too long.
-    var endsAt: Instant { min(heardAt + settings.candidacyTimeout, progressAt + settings.transferTimeout) }
+    /// When the candidate gives up, because no answer or no part has arrived for too long. While its own ballot is being written, a new
+    /// one would only wait behind that.
+    var endsAt: Instant {
+        if case .preparing(nil) = phase { return progressAt + settings.transferTimeout }
+        return min(heardAt + settings.candidacyTimeout, progressAt + settings.transferTimeout)
+    }
 
     var deadline: Instant { min(endsAt, askedAt + settings.heartbeatInterval * 2) }
 

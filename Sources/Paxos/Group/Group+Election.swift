@@ -28,7 +28,9 @@ extension Group {
         }
         guard let candidacy else {
             guard now >= electionDueAt else { return }
-            if mayStand { askForVotes(now, &output) } else { yieldsUntil = now + settings.heartbeatInterval * 4 }
+            // The longer the queue for a turn is, the more rarely its replicas ask.
+            let wait = min((now - leaderContact.at) / 4, settings.electionTimeout * 3)
+            if mayStand { askForVotes(now, &output) } else { yieldsUntil = now + wait }
             return
         }
         if now >= candidacy.endsAt {
@@ -141,6 +143,7 @@ extension Group {
     mutating func ballotIsDurable(_ ballot: Ballot, _ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
         guard candidacy?.ballot == ballot else { return }
         candidacy?.phase = .preparing(durable: durable)
+        candidacy?.heardAt = now
         candidacy?.askedAt = now
         if let candidacy {
             for life in otherLives { prepare(life, candidacy, received: nil, restingOn: durable, now, &output) }

@@ -1,6 +1,6 @@
 /// Heartbeats. They announce what is chosen, renew the lease, reveal lost messages, and tell a follower how fresh its table is.
 extension Group {
-    mutating func tickLeadership(_ now: Instant, _ output: inout Output) {
+    mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, _ output: inout Output) {
         guard let current = leadership else { return }
         if let oldestWriteAt, now - oldestWriteAt > settings.stallLimit {
             return giveUp(.ledgerStalled(now - oldestWriteAt), now, &output)
@@ -12,7 +12,7 @@ extension Group {
         if now - heardAt > settings.electionTimeout * 2, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
-        tickHandover(now, &output)
+        if mayHandOver || current.transfer != nil { tickHandover(now, &output) }
         tickConfiguration(now, &output)
         tickLevel(now, &output)
         if now >= current.nextHeartbeat { sendHeartbeats(now, &output) }

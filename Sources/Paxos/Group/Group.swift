@@ -241,7 +241,11 @@ package struct Group: Hashable, Sendable {
         guard isBootstrapped else { return tickBootstrap(now, &output) }
         if let quiescenceEndsAt, now >= quiescenceEndsAt { wake() }
         if quiescence == nil {
-            if leadership != nil { tickLeadership(now, &output) } else { tickElection(now, mayStand: mayStand, &output) }
+            if leadership != nil {
+                tickLeadership(now, mayHandOver: mayStand, &output)
+            } else {
+                tickElection(now, mayStand: mayStand, &output)
+            }
         }
         tickFetch(now, &output)
         tickChosen(now, &output)

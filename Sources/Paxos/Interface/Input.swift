@@ -3,7 +3,8 @@ package enum Input: Hashable, Sendable {
     case received(Envelope)
     /// At most as many commands as `Group.proposalRoom` says. `stamp` is the leader's wall clock.
     case proposed([[UInt8]], stamp: Stamp)
-    /// A deadline has passed. `random` is a new random number. Unless the replica `mayStand`, it leaves an election to others for a while.
+    /// A deadline has passed. `random` is a new random number. Unless the replica `mayStand`, it leaves an election to others for a while,
+    /// and as a leader causes none.
     case ticked(random: UInt64, mayStand: Bool = true)
     case persisted(SyncReceipt)
     case applied(upTo: Slot)

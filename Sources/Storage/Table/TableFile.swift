@@ -98,7 +98,7 @@ struct TableFile: ~Copyable {
     mutating func scrubSomeRows() throws(StorageError) -> Int64 {
         let isThrough = try stored(path) { () throws(SQLiteError) in try scrub.step() }
         guard isThrough else { return 1 }
-        scrubPause = scrubbedUpTo == committedUpTo ? min(2 * scrubPause, Self.scrubPauseMax) : 1
+        scrubPause = scrubbedUpTo == committedUpTo ? min(8 * scrubPause, Self.scrubPauseMax) : 1
         if scrubbedUpTo == committedUpTo { connection.releaseCache() }
         scrubbedUpTo = committedUpTo
         return scrubPause
