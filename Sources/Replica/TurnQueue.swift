@@ -189,7 +189,14 @@ final class TurnQueue {
     /// Those who have waited longest come first.
     private func giveTurns(_ available: [CollectionCommand: [Int64?]], to seen: Set<WaiterID>) {
         var served: Set<WaiterID> = []
-        for waiter in waiters where seen.contains(waiter.id) {
+        // Keys for which an earlier waiter needs another look. Later ones wait for that look, or they would overtake it.
+        var undecided: Set<[UInt8]> = []
+        for index in waiters.indices {
+            let waiter = waiters[index]
+            guard seen.contains(waiter.id) else {
+                if !waiter.isChecked { undecided.formUnion(waiter.command.keys) }
+                continue
+            }
             let counts = waiter.questions.flatMap { available[$0] ?? [] }
             // Whoever only reads takes nothing from the others.
             let isExclusive = waiter.isForMembers || !waiter.command.items.isEmpty
@@ -197,6 +204,11 @@ final class TurnQueue {
                 count.map { $0 > (isExclusive ? Int64(grants[key]?.count ?? 0) : 0) } ?? true
             }
             guard let (key, count) = found else { continue }
+            if isExclusive, count != nil, undecided.contains(key) {
+                waiters[index].isChecked = false
+                undecided.formUnion(waiter.command.keys)
+                continue
+            }
             served.insert(waiter.id)
             // An error takes nothing, and so everybody gets it.
             if isExclusive, count != nil {

@@ -16,6 +16,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     var rowsHash: TableHash?
     /// The number of entries in each batch that was handed to the table.
     private(set) var applied: [Int] = []
+    /// Called once, when the table has applied its next batch and the server does not know yet.
+    var whileApplying: (() -> Void)?
     private var pending: [() -> Void] = []
     private var appliedUpTo = Slot.none
     private var machine = StateMachine()
@@ -157,6 +159,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 }
                 applied.append(AppliedCommand(session: command.session, sequence: command.sequence, outcome: outcome, changes: changes))
             }
+            whileApplying.take()?()
             server.completed(.applied(upTo: appliedUpTo, applied))
         }
     }

@@ -16,12 +16,16 @@ import Testing
         }
 
         func wait(_ arrival: Int64, for keys: String..., kind: Collection.Kind = .list) {
+            arrive(arrival, for: keys, kind: kind)
+            shard.run(for: .milliseconds(0))
+        }
+
+        func arrive(_ arrival: Int64, for keys: [String], kind: Collection.Kind = .list) {
             let names = keys.map { Array($0.utf8) }
             let turn = CollectionCommand(.awaitTurn, names, numbers: [arrival, Int64(kind.rawValue)])
             shard.server.execute(.query(.collection(turn)), isLocal: false) { [unowned self] reply in
                 if reply == .outcome(.integer(1)) { told.append(arrival) }
             }
-            shard.run(for: .milliseconds(0))
         }
 
         func leave(_ arrival: Int64, _ key: String) {
@@ -54,6 +58,21 @@ import Testing
         #expect(clients.told == [100, 200, 300])
         clients.wait(400, for: "q")
         #expect(clients.told == [100, 200, 300, 400])
+    }
+
+    @Test func whoComesTogetherWithAnElementOvertakesNobody() throws {
+        let clients = try Clients()
+        // The first write opens a session, in a batch of its own.
+        clients.run(.listPush, "other", numbers: [1, 0], items: "1")
+        clients.wait(1, for: "q")
+        clients.shard.whileApplying = {
+            clients.arrive(2, for: ["q"])
+            clients.shard.server.endTurn()
+        }
+        clients.run(.listPush, "q", numbers: [1, 0], items: "1")
+        #expect(clients.told == [1])
+        clients.run(.listPush, "q", numbers: [1, 0], items: "2")
+        #expect(clients.told == [1, 2])
     }
 
     @Test func whoDoesNotTakeItsTurnLosesIt() throws {
