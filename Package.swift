@@ -68,6 +68,7 @@ let package = Package(
         library("SQLite", ["CSQLite"]),
         library("Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
         library("Storage", ["Measurements", "Hashing", "Paxos", "KeyValue", "Replica", "SQLite", "Migrations", collections, heap]),
+        library("Loops", [nioCore, nioPosix]),
         library("Sockets", ["Sharding", nioCore, nioPosix]),
         library("Encryption", ["Sharding", crypto, nioCore, nioSSL, x509, asn1]),
         library("Transport", ["Paxos", "KeyValue", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore, nioPosix]),
@@ -76,7 +77,8 @@ let package = Package(
         library(
             "Gateway",
             [
-                "CLua", "RESP", "Measurements", "Paxos", "Replica", "KeyValue", "Sharding", "Sockets", "Encryption", collections, crypto,
+                "CLua", "RESP", "Measurements", "Loops", "Paxos", "Replica", "KeyValue", "Sharding", "Sockets", "Encryption", collections,
+                crypto,
                 nioCore, nioPosix,
             ]),
         library("HTTP", ["Sharding", "Sockets", nioCore, nioPosix, nioHTTP]),
@@ -85,7 +87,7 @@ let package = Package(
             "Node",
             [
                 "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "SQLite", "Storage", "Sockets", "Transport", "Gateway", "Encryption",
-                "Processes", "RESP", "Measurements", "HTTP", "StatusPage", "Randomness",
+                "Processes", "RESP", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops",
                 nioCore, nioPosix, nioSSL,
                 logging, yams,
             ]),
@@ -122,7 +124,7 @@ let package = Package(
         tests(
             "Gateway",
             [
-                "Randomness", "Measurements", "Gateway", "Replica", "KeyValue", "Paxos", "Sharding", nioCore, nioPosix,
+                "Randomness", "Measurements", "Gateway", "Loops", "Replica", "KeyValue", "Paxos", "Sharding", nioCore, nioPosix,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         tests("Node", ["Node", "Hashing", "Sharding", "Paxos"]),

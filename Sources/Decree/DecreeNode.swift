@@ -22,12 +22,14 @@ public struct DecreeNode: Service {
     ///   - clusterFile: The path of the cluster file, which is the same for every node.
     ///   - name: The name of this node in that file.
     ///   - directory: The directory for this node's data. It is made if it is missing.
+    ///   - eventLoops: The number of threads for clients and shards, 1 to 64. By default one for every two cores, at most 16.
     ///   - logger: Where the node's log goes.
     public init(
-        clusterFile: String, name: String, directory: String, logger: Logger = Logger(label: "decree")
+        clusterFile: String, name: String, directory: String, eventLoops: Int? = nil, logger: Logger = Logger(label: "decree")
     ) async throws(DecreeError) {
         do throws(ExitFailure) {
-            node = try await RunningNode(configurationPath: clusterFile, nodeName: name, directory: directory, log: logger)
+            node = try await RunningNode(
+                configurationPath: clusterFile, nodeName: name, directory: directory, eventLoops: eventLoops, log: logger)
             store = DecreeStore(node)
         } catch {
             throw DecreeError(error)

@@ -20,7 +20,7 @@ package struct ClientFlow {
         case outstanding
         /// The client is behind with taking its replies, and there is no room for more.
         case output
-        /// Many requests had waited. Other clients have their turn before the rest of them.
+        /// Many requests had waited, or an event loop is behind. The rest of them are taken a moment later.
         case turn
         /// The client's last request has been taken.
         case end

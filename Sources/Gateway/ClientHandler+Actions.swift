@@ -1,6 +1,7 @@
 import KeyValue
 import NIOCore
 import Replica
+import Synchronization
 
 /// Carries out what the client has asked for.
 extension ClientHandler {
@@ -17,6 +18,9 @@ extension ClientHandler {
         case .lastReply(let reply):
             flow.takeNoMore()
             answer(reply, client.version)
+        case .gathered(let gathered, let isLast):
+            if isLast { flow.takeNoMore() }
+            answer(gathered, client)
         case .hangUp: flow.takeNoMore()
         case .query(let request, let form):
             guard let sequence = begin(action, .query, form, client) else { return }
@@ -97,6 +101,16 @@ extension ClientHandler {
         for reply in replies() { answer(reply, client.version) }
     }
 
+    private func answer(_ gathered: GatheredReply, _ client: ClientState) {
+        let sequence = ring.append(ReplyRing.Slot(form: .value, version: client.version, answer: .waiting, isSilent: isSilent))
+        isGathering = true
+        gathered.completion = { [self] reply in
+            isGathering = false
+            // Like every reply of the gateway itself, it is not refused for lack of room: INFO has to work then.
+            fill(sequence, .reply(reply))
+        }
+    }
+
     private func completed(_ sequence: Int, _ reply: Reply) {
         flow.completed()
         fill(sequence, .reply(reply), reply.byteCount, isQuery: true)
@@ -142,24 +156,36 @@ extension ClientHandler {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter else {
             return completed(sequence, reply, isQuery: isQuery)
         }
-        flow.completed()
+        var missing: [(place: Int, reply: GatheredReply)] = []
         // What does not concern keys is done once the rest has happened.
-        let replies = parts.map { part -> TransactionReply in
-            switch part {
+        let replies = parts.indices.map { place -> TransactionReply in
+            switch parts[place] {
             case .command(_, let form): .outcome(form)
             case .reply(let reply): .known(reply)
-            case .other(let arguments): .known(arguments.with { interpreter.reply(to: $0) })
+            case .other(let request): .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((place, $0)) } })
             }
         }
-        fill(sequence, .transaction(outcomes, replies), reply.byteCount, isQuery: isQuery)
+        func finish(_ replies: [TransactionReply]) {
+            flow.completed()
+            fill(sequence, .transaction(outcomes, replies), reply.byteCount, isQuery: isQuery)
+        }
+        guard !missing.isEmpty else { return finish(replies) }
+        var (all, missingCount) = (replies, missing.count)
+        for (place, gathered) in missing {
+            gathered.completion = { reply in
+                all[place] = .known(reply)
+                missingCount -= 1
+                if missingCount == 0 { finish(all) }
+            }
+        }
     }
 
     // MARK: - Scripts
 
     private func run(_ procedure: Procedure, _ sequence: Int) {
-        gateway.scriptsUnderway += 1
+        gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
         let shard = gateway.service.execute(.command(.mutation(.procedure(procedure)))) { [self] reply in
-            gateway.scriptsUnderway -= 1
+            gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
             guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
                 return completed(sequence, reply, isQuery: false)
             }
@@ -212,12 +238,12 @@ extension ClientHandler {
 
     /// A key may have changed after the leader has read it, and before its reply came: the client is told of that once more, after the reply.
     private func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {
-        let changed = keys.filter { gateway.tracking.hasChanged($0, since: client.id) }
+        let changed = gateway.shared.clients.withLock { clients in keys.filter { clients.tracking.hasChanged($0, since: client.id) } }
         guard !changed.isEmpty, let mode = client.tracking else { return }
         if mode.redirect == nil, client.version == .resp3 {
             answer(.push([.text("invalidate"), .array(changed.map { .bulk(Database.name(of: $0)) })]), client.version)
         } else {
-            gateway.invalidate(changed, for: self)
+            gateway.withClients { $0.invalidate(changed, for: client.id) }
         }
     }
 

@@ -1,3 +1,4 @@
+import Loops
 package import NIOCore
 import Paxos
 import Replica
@@ -38,6 +39,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     var output: ReplyOutput
     /// The command that waits for its turn.
     var blocked: BlockedCommand?
+    /// Other event loops are working on a request. Later ones wait, since they have to see its effects.
+    var isGathering = false
 
     private var isReading = false
     private var isTaking = false
@@ -68,6 +71,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelActive(context: ChannelHandlerContext) {
+        gateway.loop.takePosted()
         if let client = gateway.admit(self, context.channel) {
             interpreter = CommandInterpreter(gateway: gateway, client: client)
         } else {
@@ -96,6 +100,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        gateway.loop.takePosted()
         var bytes = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
         guard !flow.isLastTaken else { return }
@@ -181,7 +186,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private var mayRead: Bool {
         flow.mayRead(waitingBytes: input.readableBytes) {
-            gateway.waitingRequests.allowsMore(than: input.readableBytes, clients: gateway.connectedClients)
+            gateway.shared.waitingRequests.allowsMore(than: input.readableBytes, clients: gateway.connectedClients)
         }
     }
 
@@ -196,7 +201,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         takenAt = gateway.eventLoop.now
         flow.beginTurn()
         repeat {
-            flow.pauses(for: flow.reasonToPause(hasNext: next != nil, owedReplies: ring.count) ?? lackOfRoom ?? .input)
+            flow.pauses(for: flow.reasonToPause(hasNext: next != nil, owedReplies: ring.count) ?? waitForLoops ?? lackOfRoom ?? .input)
             guard flow.pause == .input else { break }
             guard let action = next ?? nextAction(interpreter) else { break }
             next = nil
@@ -205,6 +210,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         if next != nil { flow.waitsForOtherKind() }
         if input.readableBytes == 0 || flow.isLastTaken { input = ByteBuffer() }
     }
+
+    private var waitForLoops: ClientFlow.Pause? { isGathering ? .outstanding : gateway.loop.all.isAnyBehind ? .turn : nil }
 
     private var lackOfRoom: ClientFlow.Pause? {
         guard isOutputBehind else { return nil }
@@ -216,7 +223,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         let bytes = replyBytes + expectedBytes
         guard bytes > SharedBound.uncountedBytes else { return false }
         countHeld()
-        return !gateway.waitingReplies.allowsMore(than: bytes, clients: gateway.connectedClients)
+        return !gateway.shared.waitingReplies.allowsMore(than: bytes, clients: gateway.connectedClients)
     }
 
     /// Nil where there is no whole request.
@@ -249,7 +256,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func take(_ arguments: Arguments, _ interpreter: CommandInterpreter) -> Action {
         interpreter.client.lastRequestAt = takenAt
         let action = interpreter.interpret(arguments)
-        if !gateway.monitors.isEmpty, interpreter.client.lastCommand?.flags.contains(.admin) == false {
+        if gateway.hasMonitors, interpreter.client.lastCommand?.flags.contains(.admin) == false {
             gateway.show(arguments, of: interpreter.client)
         }
         if action.isAnswered {
@@ -325,7 +332,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         fill(sequence, .service(.failed(.busy(text))))
     }
 
-    private func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
+    func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
         guard context != nil else { return }
         requestTurn()
         if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }

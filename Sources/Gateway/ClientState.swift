@@ -3,7 +3,7 @@ import NIOCore
 
 /// What the gateway knows of one connection, including what the client has said about itself.
 final class ClientState {
-    /// Counts the gateway's connections from 1.
+    /// Counts the node's connections from 1.
     let id: UInt64
     let remoteAddress: String
     let localAddress: String
@@ -114,3 +114,6 @@ final class ClientState {
             + " resp=\(version.rawValue) lib-name=\(libraryName) lib-ver=\(libraryVersion) watch=\(watched.count)"
     }
 }
+
+/// Chooses clients, on whichever event loop they are.
+typealias ClientFilter = @Sendable (ClientState) -> Bool

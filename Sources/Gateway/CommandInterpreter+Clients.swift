@@ -1,6 +1,8 @@
 import KeyValue
+import Loops
 import NIOCore
 import Replica
+import Synchronization
 
 /// Commands about the connections of this node.
 extension CommandInterpreter {
@@ -8,13 +10,10 @@ extension CommandInterpreter {
     func killClients(_ arguments: Arguments) throws(RequestError) -> Action {
         guard arguments.count > 3 else {
             let address = arguments.text(2)
-            guard let found = gateway.connections.first(where: { $0.client?.remoteAddress == address }) else {
-                throw RequestError("ERR No such client")
-            }
-            return kill([found], .ok)
+            return kill(where: { $0.remoteAddress == address }, reply: { $0 > 0 ? .ok : .error("ERR No such client") })
         }
         var sparesSelf = true
-        var isWanted: [(ClientState) -> Bool] = []
+        var isWanted: [ClientFilter] = []
         for index in stride(from: 2, to: arguments.count, by: 2) {
             guard index + 1 < arguments.count else { throw .syntax }
             let value = arguments.text(index + 1)
@@ -42,20 +41,24 @@ extension CommandInterpreter {
                 throw .syntax
             }
         }
-        let found = gateway.connections.filter { handler in
-            guard let other = handler.client, !sparesSelf || other.id != client.id else { return false }
-            return isWanted.allSatisfy { $0(other) }
+        if sparesSelf { isWanted.append { [own = client.id] in $0.id != own } }
+        return kill(where: { [isWanted] other in isWanted.allSatisfy { $0(other) } }, reply: { .integer(Int64($0)) })
+    }
+
+    /// `reply` is told how many there were. A client that ends itself still gets the reply.
+    private func kill(where isWanted: @escaping ClientFilter, reply: @escaping (Int) -> Reply) -> Action {
+        .gathering(isLast: isWanted(client)) { completion in
+            gateway.gather { [own = client.id] gateway -> Int in
+                let found = gateway.connections.filter { $0.client.map(isWanted) ?? false }
+                for handler in found where handler.client?.id != own { handler.closeNow() }
+                return found.count
+            } completion: { counts in
+                completion(reply(counts.reduce(0, +)))
+            }
         }
-        return kill(found, .integer(Int64(found.count)))
     }
 
-    /// A client that ends itself still gets the reply.
-    private func kill(_ handlers: [ClientHandler], _ reply: Reply) -> Action {
-        for handler in handlers where handler.client?.id != client.id { handler.closeNow() }
-        return handlers.contains { $0.client?.id == client.id } ? .lastReply(reply) : .reply(reply)
-    }
-
-    static func clients(ofType text: String) throws(RequestError) -> (ClientState) -> Bool {
+    static func clients(ofType text: String) throws(RequestError) -> ClientFilter {
         switch text.lowercased() {
         case "normal": { !$0.isSubscriber }
         case "pubsub": { $0.isSubscriber }
@@ -90,8 +93,13 @@ extension CommandInterpreter {
         }
         let id = try arguments.number(at: 2)
         let withError = arguments.count == 4 && arguments.isWord(3, "ERROR")
-        let isUnblocked = id > 0 && gateway.connection(UInt64(id))?.blocked?.unblock(withError: withError) ?? false
-        return .reply(.integer(isUnblocked ? 1 : 0))
+        return .gathering { reply in
+            gateway.gather { gateway in
+                gateway.connection(UInt64(clamping: id))?.blocked?.unblock(withError: withError) ?? false
+            } completion: { areUnblocked in
+                reply(.integer(areUnblocked.contains(true) ? 1 : 0))
+            }
+        }
     }
 
     /// `CLIENT REPLY <ON | OFF | SKIP>`
@@ -110,17 +118,27 @@ extension CommandInterpreter {
     }
 
     func resetStatistics() -> Action {
-        gateway.counters = GatewayCounters()
-        gateway.clock.resetTimes()
+        gateway.onEveryLoop { gateway in
+            gateway.counters = GatewayCounters()
+            gateway.clock.resetTimes()
+        }
         return .reply(.ok)
     }
 
     /// `CONFIG SET name value …`. What stands in the cluster file must be the same on all nodes, and is changed there.
     func setParameters(_ arguments: Arguments) throws(RequestError) -> Action {
         guard arguments.count.isMultiple(of: 2) else { throw .wrongArity("config|set") }
+        try gateway.shared.options.withLock { (options) throws(RequestError) in options = try changed(options, by: arguments) }
+        gateway.sharedStateChanged()
+        let options = gateway.options
+        gateway.shared.slowLog.withLock { $0.shorten(to: options.slowLog.length) }
+        gateway.withClients { $0.invalidate($0.tracking.surplus(over: options.trackedKeysMax)) }
+        return .reply(.ok)
+    }
+
+    private func changed(_ options: SharedGateway.Options, by arguments: Arguments) throws(RequestError) -> SharedGateway.Options {
         let current = Dictionary(parameters, uniquingKeysWith: { $1 })
-        var (clientsMax, events, slowLog, encodings) = (Int?.none, KeyspaceEvents?.none, gateway.clock.slowLog, gateway.encodings)
-        var (trackedKeysMax, names) = (Int?.none, Set<String>())
+        var (options, names) = (options, Set<String>())
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
             guard let present = current[name] else {
@@ -129,32 +147,28 @@ extension CommandInterpreter {
             let failed = "ERR CONFIG SET failed (possibly related to argument '\(name)') - "
             guard names.insert(name).inserted else { throw RequestError(failed + "duplicate parameter") }
             if name == "maxclients" {
-                guard let number = arguments.integer(index + 1), 1...Int64(gateway.clientsMaxAtStart) ~= number else {
-                    throw RequestError(failed + "argument must be between 1 and \(gateway.clientsMaxAtStart) inclusive")
+                guard let number = arguments.integer(index + 1), 1...Int64(gateway.limits.clientsMax) ~= number else {
+                    throw RequestError(failed + "argument must be between 1 and \(gateway.limits.clientsMax) inclusive")
                 }
-                clientsMax = Int(number)
+                options.clientsMax = Int(number)
             } else if name == "tracking-table-max-keys" {
                 guard let number = arguments.integer(index + 1), number >= 0 else {
                     throw RequestError(failed + "argument must be between 0 and \(Int.max) inclusive")
                 }
-                trackedKeysMax = Int(number)
+                options.trackedKeysMax = Int(number)
             } else if name == "notify-keyspace-events" {
-                events = KeyspaceEvents(value)
-                guard events != nil else { throw RequestError(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.") }
-            } else if try Self.change(&slowLog, name, arguments.integer(index + 1)) || encodings.set(name, arguments.integer(index + 1)) {
+                guard let events = KeyspaceEvents(value) else {
+                    throw RequestError(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+                }
+                options.keyspaceEvents = events
+            } else if try Self.change(&options.slowLog, name, arguments.integer(index + 1))
+                || options.encodings.set(name, arguments.integer(index + 1))
+            {
                 continue
             } else if value != present {
                 throw RequestError(failed + "it can't be changed at run time; it is '\(present)'")
             }
         }
-        if let clientsMax { gateway.limits.clientsMax = clientsMax }
-        if let events { gateway.setKeyspaceEvents(events) }
-        if let trackedKeysMax {
-            gateway.tracking.keysMax = trackedKeysMax
-            gateway.invalidate(gateway.tracking.surplus)
-        }
-        gateway.clock.slowLog = slowLog
-        gateway.encodings = encodings
-        return .reply(.ok)
+        return options
     }
 }

@@ -58,8 +58,10 @@ extension CommandInterpreter {
 
     func reset() -> Action {
         gateway.unsubscribeFromAll(client)
-        gateway.monitors.remove(client.id)
+        gateway.stopMonitoring(client)
         if client.tracking != nil { gateway.track(client, nil) }
+        // No message may follow the reply.
+        gateway.sendPushes()
         client.reset()
         client.user = gateway.users.unnamed
         return .reply(.simple("RESET"))
@@ -90,9 +92,9 @@ extension CommandInterpreter {
 
     /// `CLIENT LIST [TYPE type | ID id [id …]]`
     func clientList(_ arguments: Arguments) throws(RequestError) -> Action {
-        if arguments.count == 2 { return .reply(.verbatim(gateway.clientLines())) }
+        if arguments.count == 2 { return gateway.listClients() }
         if arguments.isWord(2, "TYPE"), arguments.count == 4 {
-            return .reply(.verbatim(gateway.clientLines(where: try Self.clients(ofType: arguments.text(3)))))
+            return gateway.listClients(where: try Self.clients(ofType: arguments.text(3)))
         }
         guard arguments.isWord(2, "ID"), arguments.count > 3 else { throw .syntax }
         var ids = Set<UInt64>()
@@ -100,7 +102,7 @@ extension CommandInterpreter {
             guard let id = arguments.integer(index), id > 0 else { throw RequestError("ERR Invalid client ID") }
             ids.insert(UInt64(id))
         }
-        return .reply(.verbatim(gateway.clientLines { ids.contains($0.id) }))
+        return gateway.listClients { [ids] in ids.contains($0.id) }
     }
 
     func setName(_ arguments: Arguments) throws(RequestError) -> Action {

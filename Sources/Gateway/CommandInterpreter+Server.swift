@@ -7,10 +7,10 @@ import Sharding
 extension CommandInterpreter {
     /// A name in the request takes a few bytes, but its description in the reply takes thousands.
     private static let namesMax = 256
-    private static let tooManyNames = Action.error("ERR more than \(namesMax) arguments; without a name all commands are returned")
+    private static var tooManyNames: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
 
     func monitor() -> Action {
-        gateway.monitors.insert(client.id)
+        gateway.startMonitoring(client)
         return .reply(.ok)
     }
 
@@ -21,7 +21,8 @@ extension CommandInterpreter {
 
     func info(_ arguments: Arguments) -> Action {
         gateway.countKeys()
-        return .reply(.verbatim(gateway.info(sections: Set((1..<arguments.count).map { arguments.text($0).lowercased() }))))
+        let sections = Set((1..<arguments.count).map { arguments.text($0).lowercased() })
+        return .gathering { reply in gateway.info(sections: sections) { reply(.verbatim($0)) } }
     }
 
     /// `DECREE SNAPSHOT shard`, or `DECREE SNAPSHOT READ shard slot offset`
@@ -65,23 +66,23 @@ extension CommandInterpreter {
             ("appendonly", "yes"),
             ("databases", String(Database.count)),
             ("key-bytes", String(settings.keyBytesMax)),
-            ("maxclients", String(gateway.limits.clientsMax)),
+            ("maxclients", String(gateway.options.clientsMax)),
             ("maxmemory", "0"),
             ("maxmemory-policy", "noeviction"),
-            ("notify-keyspace-events", gateway.keyspaceEvents.text),
+            ("notify-keyspace-events", gateway.options.keyspaceEvents.text),
             ("port", String(gateway.address.port)),
             ("proto-max-bulk-len", String(gateway.limits.requestBytesMax)),
             ("reads", settings.reads.rawValue),
             ("request-timeout", String(settings.requestTimeout.nanoseconds / 1_000_000)),
             ("save", ""),
-            ("slowlog-log-slower-than", String(gateway.clock.slowLog.thresholdMicroseconds ?? -1)),
-            ("slowlog-max-len", String(gateway.clock.slowLog.length)),
+            ("slowlog-log-slower-than", String(gateway.options.slowLog.thresholdMicroseconds ?? -1)),
+            ("slowlog-max-len", String(gateway.options.slowLog.length)),
             ("staleness", String(settings.stalenessMax.nanoseconds / 1_000_000)),
             ("timeout", "0"),
-            ("tracking-table-max-keys", String(gateway.tracking.keysMax)),
+            ("tracking-table-max-keys", String(gateway.options.trackedKeysMax)),
             ("transport", settings.transport.rawValue),
             ("value-bytes", String(settings.valueBytesMax)),
-        ] + gateway.encodings.parameters
+        ] + gateway.options.encodings.parameters
     }
 
     func commandInfo(_ arguments: Arguments) -> Action {

@@ -122,12 +122,15 @@ extension CommandInterpreter {
         }
     }
 
-    /// Carries out a command that was queued and does not concern keys.
-    func reply(to arguments: Arguments) -> Reply {
+    /// Carries out a command that was queued and does not concern keys. If the reply comes later, `later` gets it, and null keeps its place.
+    func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
         switch interpret(arguments) {
-        case .reply(let reply), .lastReply(let reply), .acknowledged(let reply): reply
-        case .publish(let publication): .integer(Int64(gateway.publish(publication)))
-        default: .error("ERR this command can't be part of a transaction")
+        case .reply(let reply), .lastReply(let reply), .acknowledged(let reply): return reply
+        case .publish(let publication): return .integer(Int64(gateway.publish(publication)))
+        case .gathered(let gathered, _):
+            later(gathered)
+            return .null
+        default: return .error("ERR this command can't be part of a transaction")
         }
     }
 

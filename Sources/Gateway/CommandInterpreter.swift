@@ -2,6 +2,7 @@ import KeyValue
 import NIOCore
 import Replica
 import Sharding
+import Synchronization
 
 /// What the gateway has to do for a request.
 enum Action {
@@ -22,6 +23,7 @@ enum Action {
     case keys(pattern: [UInt8], Database)
     case administration(AdministrationRequest)
     case reply(Reply)
+    case gathered(GatheredReply, isLast: Bool)
     /// Comes after the replies to all earlier commands.
     case acknowledged(Reply)
     /// Sends the reply, then closes the connection.
@@ -48,7 +50,7 @@ enum Action {
     /// Whether the gateway knows the answer without a shard.
     var isAnswered: Bool {
         switch self {
-        case .reply, .lastReply, .hangUp, .acknowledged, .publish, .subscription: true
+        case .reply, .gathered, .lastReply, .hangUp, .acknowledged, .publish, .subscription: true
         default: false
         }
     }
@@ -123,7 +125,7 @@ final class CommandInterpreter {
     }
 
     private func perform(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) -> Action {
-        if command.verb == .objectEncoding { return try gateway.parser.objectEncoding(arguments, gateway.encodings) }
+        if command.verb == .objectEncoding { return try gateway.parser.objectEncoding(arguments, gateway.options.encodings) }
         if let action = try gateway.parser.parse(command, arguments) { return client.readsLocally ? action.locally : action }
         return switch command.verb {
         case .multi: try beginTransaction()
@@ -172,13 +174,13 @@ final class CommandInterpreter {
         case .decreeTrust: .administration(.trust(shard: arguments.text(2), node: arguments.text(3)))
         case .decreeSnapshot: try snapshot(arguments)
         case .decreeSplit: .administration(.takeKeys(shard: arguments.text(2)))
-        case .decreeStatus: .reply(.text(gateway.service.statusJSON()))
+        case .decreeStatus: .gathering { reply in gateway.service.statusJSON { reply(.text($0)) } }
         case .subscribe(let kind): try subscribe(arguments, kind)
         case .unsubscribe(let kind): try unsubscribe(arguments, kind)
         case .publish(let isSharded): try publish(arguments, isSharded: isSharded)
         case .activeChannels(let kind): try activeChannels(arguments, kind)
         case .subscriberCounts(let kind): subscriberCounts(arguments, kind)
-        case .patternCount: .reply(.integer(Int64(gateway.subscriptions.count(of: .pattern))))
+        case .patternCount: .reply(.integer(Int64(gateway.subscriptionCount(of: .pattern))))
         case .evaluate(let reference): try evaluate(arguments, reference)
         case .geoSearch, .hyperLogLog: try compute(command, arguments)
         case .scriptLoad: .loadScript(arguments.copy(2))
@@ -214,7 +216,7 @@ final class CommandInterpreter {
         case .accessLog: try accessLog(arguments)
         case .changeUser: .error("ERR users are defined in the cluster file, the same for all nodes: change them there")
         case .slowLogGet: try slowCommands(arguments)
-        case .slowLogLength: .reply(.integer(Int64(gateway.clock.slowLog.entries.count)))
+        case .slowLogLength: .reply(.integer(Int64(gateway.shared.slowLog.withLock { $0.entries.count })))
         case .slowLogReset: forgetSlowCommands()
         case .container: throw .wrongArity(command.name)
         case .help: help(arguments)

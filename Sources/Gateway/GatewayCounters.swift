@@ -19,4 +19,20 @@ package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var refusedCommands: UInt64 = 0
     package internal(set) var refusedKeys: UInt64 = 0
     package internal(set) var refusedChannels: UInt64 = 0
+
+    mutating func add(_ other: GatewayCounters) {
+        connections += other.connections
+        rejectedConnections += other.rejectedConnections
+        commands += other.commands
+        protocolErrors += other.protocolErrors
+        inputBytes += other.inputBytes
+        outputBytes += other.outputBytes
+        stalledConnections += other.stalledConnections
+        cutSubscribers += other.cutSubscribers
+        refusedPlain += other.refusedPlain
+        refusedAuthentications += other.refusedAuthentications
+        refusedCommands += other.refusedCommands
+        refusedKeys += other.refusedKeys
+        refusedChannels += other.refusedChannels
+    }
 }

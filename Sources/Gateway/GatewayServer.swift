@@ -1,24 +1,30 @@
 package import Encryption
 import Glibc
+import Loops
 package import NIOCore
 import NIOPosix
 import Sharding
 import Sockets
 
-/// Accepts clients and serves them, all on one event loop. Every call is made on that event loop.
+/// Accepts clients on one gateway's event loop, where every call is made, and deals them out to the gateways of all loops.
 package final class GatewayServer {
     package let gateway: Gateway
     private let address: Address
     private let eventLoop: any EventLoop
+    private let group: any EventLoopGroup
     private let encryption: Encryption?
     private let log: (String) -> Void
     private var serverChannels: [any Channel] = []
     private var stopped: EventLoopPromise<Void>?
 
-    /// Binds the gateway's `address`. Port 0 takes any free port, which `gateway.address` then names.
-    package init(_ gateway: Gateway, encryption: Encryption? = nil, log: @escaping (String) -> Void = { _ in }) {
+    /// Binds the gateway's `address`. Port 0 takes any free port, which `gateway.address` then names. `group` has the loops of all
+    /// gateways, if there are several.
+    package init(
+        _ gateway: Gateway, group: (any EventLoopGroup)? = nil, encryption: Encryption? = nil, log: @escaping (String) -> Void = { _ in }
+    ) {
         self.gateway = gateway
         self.encryption = encryption
+        self.group = group ?? gateway.eventLoop
         self.log = log
         address = gateway.address
         eventLoop = gateway.eventLoop
@@ -27,10 +33,10 @@ package final class GatewayServer {
     /// Fails with `GatewayError` if the port can't be opened.
     package func start() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
-        let shared = NIOLoopBound(gateway, eventLoop: eventLoop)
+        let gateways = gateway.members
         let log = NIOLoopBound(log, eventLoop: eventLoop)
         let (address, encryption) = (address, encryption)
-        let bootstrap = ServerBootstrap(group: eventLoop)
+        let bootstrap = ServerBootstrap(group: eventLoop, childGroup: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
@@ -56,9 +62,9 @@ package final class GatewayServer {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let encryption {
-                        try channel.pipeline.syncOperations.addHandler(Self.detector(encryption, shared.value))
+                        try channel.pipeline.syncOperations.addHandler(Self.detector(encryption, gateways.current))
                     }
-                    try channel.pipeline.syncOperations.addHandler(ClientHandler(gateway: shared.value))
+                    try channel.pipeline.syncOperations.addHandler(ClientHandler(gateway: gateways.current))
                 }
             }
         return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
@@ -66,7 +72,8 @@ package final class GatewayServer {
             .assumeIsolated()
             .map { [self] channels in
                 serverChannels = channels
-                gateway.address = Address(host: address.host, port: channels.first?.localAddress?.port ?? address.port)
+                let bound = Address(host: address.host, port: channels.first?.localAddress?.port ?? address.port)
+                gateway.onEveryLoop { $0.address = bound }
             }
             .nonisolated()
     }
@@ -88,19 +95,9 @@ package final class GatewayServer {
         let promise = eventLoop.makePromise(of: Void.self)
         stopped = promise
         let gateway = gateway
-        let deadline = eventLoop.assumeIsolated().scheduleTask(in: gateway.limits.stopTime) {
-            for handler in gateway.connections { handler.closeNow() }
-        }
-        let finishIfEmpty = {
-            guard gateway.connectedClients == 0 else { return }
-            deadline.cancel()
-            promise.succeed()
-        }
         let accepting = EventLoopFuture.andAllComplete(serverChannels.map { $0.close() }, on: eventLoop)
         accepting.assumeIsolated().whenComplete { _ in
-            gateway.connectionEnded = finishIfEmpty
-            for handler in gateway.connections { handler.stop() }
-            finishIfEmpty()
+            gateway.askEveryLoop({ $0.stop(completion: $1) }, completion: { _ in promise.succeed() })
         }
         return promise.futureResult
     }

@@ -5,15 +5,19 @@ package struct NodeProcess {
     private let configurationPath: String
     private let nodeName: String
     private let directory: String
+    private let eventLoops: Int?
     private let stopsWhenInputEnds: Bool
     private let logSettings: LogSettings
 
     /// `stopsWhenInputEnds`: the end of standard input stops the node like SIGTERM. So it does not outlive the process that started it.
-    package init(configurationPath: String, nodeName: String, directory: String, stopsWhenInputEnds: Bool, log: LogSettings = LogSettings())
-    {
+    package init(
+        configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool,
+        log: LogSettings = LogSettings()
+    ) {
         self.configurationPath = configurationPath
         self.nodeName = nodeName
         self.directory = directory
+        self.eventLoops = eventLoops
         self.stopsWhenInputEnds = stopsWhenInputEnds
         logSettings = log
     }
@@ -50,7 +54,8 @@ package struct NodeProcess {
     private func start(_ requests: ProcessRequests, _ manager: ServiceManager?, _ log: Logger) async throws(ExitFailure) -> RunningNode {
         manager?.say("opens its files in \(directory)")
         let node = try await RunningNode(
-            configurationPath: configurationPath, nodeName: nodeName, directory: directory, manager: manager, log: log,
+            configurationPath: configurationPath, nodeName: nodeName, directory: directory, eventLoops: eventLoops, manager: manager,
+            log: log,
             startAgain: requests.startAgain)
         if manager?.sayReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
         return node

@@ -19,20 +19,27 @@ package final class RunningNode: Sendable {
     private let isStopped = Mutex(false)
 
     /// `manager` is told which shards the node leads. `startAgain` is called once the cluster file is another one, and has to stop this node and start it
-    /// again; it is told whether there was a former file to put back. Without it, the node refuses new files.
+    /// again; it is told whether there was a former file to put back. Without it, the node refuses new files. Without `eventLoops`, their
+    /// number follows the cores.
     package init(
-        configurationPath: String, nodeName: String, directory: String, manager: ServiceManager? = nil, log: Logger,
+        configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
         startAgain: (@Sendable (Bool) -> Void)? = nil
     ) async throws(ExitFailure) {
+        let (loopCount, range) = (eventLoops ?? LoopPlacement.defaultCount(), LoopPlacement.countRange)
+        guard range.contains(loopCount) else {
+            throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
+        }
         let openFiles = OpenFiles.withRaisedLimit()
         let (cluster, node) = try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
         let (access, users) = try AccessFiles.read(configurationPath, cluster, node)
-        let mailbox = StorageMailbox()
-        let storage = try NodeStorage(directory: directory, cluster: cluster, node: node, mailbox: mailbox, log: log)
+        let placement = LoopPlacement(count: loopCount, cluster, node: node.id)
+        let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
+        let storage = try NodeStorage(
+            directory: directory, cluster: cluster, node: node, mailboxes: placement.owners.map { mailboxes[$0] }, log: log)
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
         let usualMax = GatewayLimits().clientsMax
-        let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, atMost: usualMax)
+        let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: loopCount, atMost: usualMax)
         if clientsMax < usualMax {
             log.warning(
                 """
@@ -44,10 +51,12 @@ package final class RunningNode: Sendable {
             text: (try? FileText.read(configurationPath)) ?? "", path: configurationPath, nodeName: nodeName, directory: directory,
             cluster: cluster, startAgain: startAgain)
         let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name))
+        let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
+        let parts = NodeParts(
+            cluster: cluster, node: node, placement: placement, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
+            encryption: access.encryption, file: file, manager: manager, log: log)
         do {
-            runtime = try await .start(
-                cluster: cluster, node: node, storage: storage, disk: disk, mailbox: mailbox, clientsMax: clientsMax,
-                encryption: access.encryption, users: users, file: file, manager: manager, log: log)
+            runtime = try await .start(parts, clientsMax: clientsMax, users: users)
         } catch {
             storage.close()
             throw .unavailable("\(error)")

@@ -18,6 +18,10 @@ struct Serve: AsyncParsableCommand {
 
     @OptionGroup var login: Login
 
+    @Option(
+        help: ArgumentHelp("Threads for clients and shards, 1 to 64. By default one for every two cores, at most 16.", valueName: "count"))
+    var eventLoops: Int?
+
     @Flag(help: ArgumentHelp("Stop, as on SIGTERM, when standard input ends.", visibility: .hidden))
     var untilInputEnds = false
 
@@ -39,7 +43,7 @@ struct Serve: AsyncParsableCommand {
             }
         }
         try await NodeProcess(
-            configurationPath: config, nodeName: node, directory: data, stopsWhenInputEnds: untilInputEnds,
+            configurationPath: config, nodeName: node, directory: data, eventLoops: eventLoops, stopsWhenInputEnds: untilInputEnds,
             log: LogSettings(form: logFormat, level: logLevel)
         ).run()
     }

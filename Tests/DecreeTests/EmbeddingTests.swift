@@ -47,7 +47,7 @@ import Testing
     private func start() async -> Result<DecreeNode, DecreeError> {
         do throws(DecreeError) {
             let node = try await DecreeNode(
-                clusterFile: directory + "/cluster.yaml", name: "here", directory: directory + "/data", logger: Self.silent)
+                clusterFile: directory + "/cluster.yaml", name: "here", directory: directory + "/data", eventLoops: 2, logger: Self.silent)
             return .success(node)
         } catch {
             return .failure(error)

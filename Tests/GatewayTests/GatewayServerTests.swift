@@ -1,5 +1,6 @@
 import Foundation
 import Gateway
+import Loops
 import NIOCore
 import NIOPosix
 import Sharding
@@ -9,9 +10,10 @@ import Testing
 /// Uses real sockets on 127.0.0.1.
 @Suite struct GatewayServerTests {
     private func makeServer(on eventLoop: any EventLoop, port: Int) -> GatewayServer {
-        GatewayServer(
+        let loops = LoopSet([eventLoop])
+        return GatewayServer(
             Gateway(
-                eventLoop: eventLoop, service: ScriptedService(), settings: ClusterSettings(),
+                loop: Loop(0, of: loops), shared: SharedGateway(loops: loops, settings: ClusterSettings()), service: ScriptedService(),
                 address: Address(host: "127.0.0.1", port: port), version: "0.1.0", wallClockMicroseconds: { 0 }))
     }
 

@@ -54,9 +54,11 @@ final class ScriptedService: CommandService {
     private(set) var reportsChanges = false
     func reportChanges(_ isWanted: Bool) { reportsChanges = isWanted }
 
-    func statusJSON() -> String { #"{"node":"n1"}"# }
+    func statusJSON(completion: @escaping (String) -> Void) { completion(#"{"node":"n1"}"#) }
 
-    func info() -> [(section: String, fields: [(String, String)])] { [("Shards", [("shard1", "leader=n1")])] }
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
+        completion([("Shards", [("shard1", "leader=n1")])])
+    }
 
     private func reply(to request: ServiceRequest) -> ServiceReply {
         if !replies.isEmpty { return replies.removeFirst() }

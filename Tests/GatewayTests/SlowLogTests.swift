@@ -89,7 +89,9 @@ import Testing
         _ = try client.ask("PING")
         client.service.replies = [.failed(.busy("full"))]
         _ = try client.ask("GET", "a")
-        let times = client.gateway.report.times
+        var report: GatewayReport?
+        client.gateway.report { report = $0 }
+        let times = try #require(report).times
         #expect(times.histogram(.write, shard: 0).quantile(1) == 0.005)
         #expect(times.histogram(.read, shard: 0).quantile(1) == 0.05)
         #expect(times.histogram(.read, shard: nil).count == 1, "it was refused before a shard had it")

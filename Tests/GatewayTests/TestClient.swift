@@ -1,4 +1,5 @@
 import Gateway
+import Loops
 import NIOCore
 import NIOEmbedded
 import Sharding
@@ -9,14 +10,20 @@ final class TestClient {
     let gateway: Gateway
     let channel: EmbeddedChannel
 
-    init(limits: GatewayLimits = GatewayLimits(), settings: ClusterSettings = ClusterSettings()) throws {
+    convenience init(limits: GatewayLimits = GatewayLimits(), settings: ClusterSettings = ClusterSettings()) throws {
+        let eventLoop = EmbeddedEventLoop()
+        let loops = LoopSet([eventLoop])
+        try self.init(Loop(0, of: loops), SharedGateway(loops: loops, settings: settings, limits: limits), on: eventLoop)
+    }
+
+    /// Makes the gateway of one loop, and connects to it.
+    init(_ loop: Loop, _ shared: SharedGateway, on eventLoop: EmbeddedEventLoop) throws {
         let service = ScriptedService()
-        let loop = EmbeddedEventLoop()
         gateway = Gateway(
-            eventLoop: loop, service: service, settings: settings, limits: limits, address: Address(host: "127.0.0.1", port: 7001),
+            loop: loop, shared: shared, service: service, address: Address(host: "127.0.0.1", port: 7001),
             version: "0.1.0", wallClockMicroseconds: { 1_700_000_000_000_042 })
         self.service = service
-        channel = try Self.connect(to: gateway, on: loop)
+        channel = try Self.connect(to: gateway, on: eventLoop)
     }
 
     /// Connects another client to the same gateway.

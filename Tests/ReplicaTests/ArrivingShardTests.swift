@@ -39,8 +39,8 @@ import Testing
     }
 
     private final class Describer: NodeDescriber {
-        func statusJSON() -> String { "{}" }
-        func info() -> [(section: String, fields: [(String, String)])] { [] }
+        func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
+        func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
     }
 
     private final class Moments {

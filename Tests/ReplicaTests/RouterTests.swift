@@ -30,8 +30,8 @@ import Testing
         http: nil)
 
     private final class Describer: NodeDescriber {
-        func statusJSON() -> String { "{}" }
-        func info() -> [(section: String, fields: [(String, String)])] { [] }
+        func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
+        func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
     }
 
     /// The reply to an administrative request.

@@ -13,7 +13,7 @@ extension CommandInterpreter {
             if arguments.isWord(index, "REDIRECT"), index + 1 < arguments.count {
                 index += 1
                 guard redirect == nil else { throw RequestError("ERR A client can only redirect to a single other client") }
-                guard let id = arguments.integer(index), id > 0, gateway.connection(UInt64(id)) != nil else {
+                guard let id = arguments.integer(index), id > 0, gateway.isConnected(UInt64(id)) else {
                     throw RequestError("ERR The client ID you want redirect to does not exist")
                 }
                 redirect = UInt64(id)
@@ -104,7 +104,7 @@ extension CommandInterpreter {
             prefixes = all.filter { !$0.isEmpty }
         }
         if let next = client.tracking?.isNextCached { flags.append(next ? "caching-yes" : "caching-no") }
-        if let redirect = client.tracking?.redirect, gateway.connection(redirect) == nil { flags.append("broken_redirect") }
+        if let redirect = client.tracking?.redirect, !gateway.isConnected(redirect) { flags.append("broken_redirect") }
         return .reply(
             .map([
                 .text("flags"), .set(flags.map { .text($0) }), .text("redirect"), .integer(trackingTarget),

@@ -1,65 +1,29 @@
 package import KeyValue
-import NIOCore
-import Replica
 
 /// What clients are told of changed keys. Every node applies every command, so each tells its own clients.
 extension Gateway {
-    /// Nil where a shard's table has been replaced: any key may have changed.
+    /// Nil where a shard's table has been replaced: any key may have changed. One gateway is told, for the clients of all loops.
     package func changed(_ changes: KeyChanges?) {
-        if !keyspaceEvents.isOff {
+        if !options.keyspaceEvents.isOff {
             for change in changes?.changes ?? [] {
-                for publication in keyspaceEvents.publications(change) { _ = deliver(publication) }
+                for publication in options.keyspaceEvents.publications(change) { _ = deliver(publication) }
             }
         }
-        guard tracking.clientCount > 0 else { return }
-        if changes?.isAnew ?? true {
-            tracking.forgetKeys()
-            for handler in connections where handler.client?.tracking != nil { invalidate(nil, for: handler) }
-        }
-        invalidate(changes?.changes.map(\.key) ?? [])
-    }
-
-    func invalidate(_ keys: [[UInt8]]) {
-        for (id, keys) in tracking.changed(keys) {
-            if let handler = connection(id) { invalidate(keys, for: handler) }
+        withClients { clients in
+            guard !clients.tracking.modes.isEmpty else { return }
+            if changes?.isAnew ?? true {
+                clients.tracking.forgetKeys()
+                for client in clients.tracking.modes.keys.sorted() { clients.invalidate(nil, for: client) }
+            }
+            clients.invalidate(changes?.changes.map(\.key) ?? [])
         }
     }
-
-    /// Tells a client, or the one that it has named, to forget these keys; nil means all.
-    func invalidate(_ keys: [[UInt8]]?, for handler: ClientHandler) {
-        guard let mode = handler.client?.tracking else { return }
-        let forgotten = keys.map { Reply.array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null
-        guard let redirect = mode.redirect else {
-            if handler.client?.version == .resp3 { handler.push(.push([.text("invalidate"), forgotten])) }
-            return
-        }
-        guard let target = connection(redirect), let client = target.client else {
-            if handler.client?.version == .resp3 { handler.push(.push([.text("tracking-redir-broken"), .integer(Int64(redirect))])) }
-            return
-        }
-        if client.version == .resp3 {
-            target.push(.push([.text("invalidate"), forgotten]))
-        } else if client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
-            target.push(.push([.text("message"), .bulk(Self.invalidationChannel), forgotten]))
-        }
-    }
-
-    private static let invalidationChannel = Array("__redis__:invalidate".utf8)
 
     func track(_ client: ClientState, _ mode: Tracking.Mode?) {
-        if client.tracking != nil { tracking.end(client.id) }
+        withClients { $0.tracking.set(mode, for: client.id) }
         client.tracking = mode
-        if let mode { tracking.begin(client.id, mode) }
-        followInterest()
+        sharedStateChanged()
     }
-
-    func setKeyspaceEvents(_ events: KeyspaceEvents) {
-        keyspaceEvents = events
-        followInterest()
-    }
-
-    /// Tables report what commands change only while somebody wants to know.
-    private func followInterest() { service.reportChanges(!keyspaceEvents.isOff || tracking.clientCount > 0) }
 
     /// Remembers that the client reads these keys, if it wants to be told when they change. Call it before the read is sent.
     func reads(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
@@ -74,7 +38,10 @@ extension Gateway {
         mode.isNextCached = nil
         client.tracking = mode
         guard isWanted else { return false }
-        invalidate(tracking.reads(client.id, keys))
+        withClients { clients in
+            clients.tracking.reads(client.id, keys)
+            clients.invalidate(clients.tracking.surplus(over: options.trackedKeysMax))
+        }
         return true
     }
 }

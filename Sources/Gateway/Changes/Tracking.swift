@@ -23,35 +23,28 @@ struct Tracking {
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
     }
 
-    /// How many keys are remembered. 0 for any number, as in Redis.
-    var keysMax: Int
     private var readers: [[UInt8]: Set<UInt64>] = [:]
     private var broadcasts: [UInt64: [[UInt8]]] = [:]
-    private(set) var clientCount = 0
-
-    init(keysMax: Int) { self.keysMax = keysMax }
+    /// As each client has begun to track.
+    private(set) var modes: [UInt64: Mode] = [:]
 
     var keyCount: Int { readers.count }
 
-    mutating func begin(_ client: UInt64, _ mode: Mode) {
-        clientCount += 1
-        if case .broadcast(let prefixes) = mode.kind { broadcasts[client] = prefixes }
+    /// Nil ends the client's tracking. Its keys go when they change next, or make room for others.
+    mutating func set(_ mode: Mode?, for client: UInt64) {
+        modes[client] = mode
+        broadcasts[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
     }
 
-    mutating func end(_ client: UInt64) {
-        clientCount -= 1
-        broadcasts[client] = nil
-        // Its keys go when they change next, or make room for others.
-    }
-
-    /// Call it before the read is sent, so that no change is missed. Returns keys that had to make room: whoever has them must forget them.
-    mutating func reads(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
+    /// Call it before the read is sent, so that no change is missed.
+    mutating func reads(_ client: UInt64, _ keys: [[UInt8]]) {
         for key in keys { readers[key, default: []].insert(client) }
-        return surplus
     }
 
-    /// Keys that have to make room.
-    var surplus: [[UInt8]] { keysMax > 0 && readers.count > keysMax ? Array(readers.keys.prefix(readers.count - keysMax)) : [] }
+    /// Keys that have to make room: whoever has them must forget them. A `keysMax` of 0 allows any number, as in Redis.
+    func surplus(over keysMax: Int) -> [[UInt8]] {
+        keysMax > 0 && readers.count > keysMax ? Array(readers.keys.prefix(readers.count - keysMax)) : []
+    }
 
     /// Whether a key has changed since the client began to read it. The reply may still have the old value.
     func hasChanged(_ key: [UInt8], since client: UInt64) -> Bool { !(readers[key]?.contains(client) ?? false) }

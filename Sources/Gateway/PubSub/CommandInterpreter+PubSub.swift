@@ -1,4 +1,5 @@
 import KeyValue
+import Synchronization
 
 extension CommandInterpreter {
     /// What a client may send in RESP2 after it has subscribed: it could not tell other replies from messages.
@@ -31,7 +32,7 @@ extension CommandInterpreter {
     /// `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`
     func activeChannels(_ arguments: Arguments, _ kind: SubscriptionKind) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .syntax }
-        let names = gateway.subscriptions.names(of: kind)
+        let names = gateway.shared.clients.withLock { $0.subscriptions.names(of: kind) }
         guard arguments.count == 3 else { return .reply(.array(names.map { .bulk($0) })) }
         let pattern = Glob(arguments.copy(2))
         return .reply(.array(names.filter(pattern.matches).map { .bulk($0) }))
@@ -43,7 +44,9 @@ extension CommandInterpreter {
             .array(
                 (2..<arguments.count).flatMap { index -> [Reply] in
                     let name = arguments.copy(index)
-                    return [.bulk(name), .integer(Int64(gateway.subscriptions.subscriberCount(of: name, kind)))]
+                    return [
+                        .bulk(name), .integer(Int64(gateway.shared.clients.withLock { $0.subscriptions.subscriberCount(of: name, kind) })),
+                    ]
                 }))
     }
 

@@ -1,5 +1,6 @@
 package import KeyValue
-import NIOCore
+import Loops
+import Synchronization
 
 /// Subscriptions, and messages from clients to clients.
 extension Gateway {
@@ -14,17 +15,17 @@ extension Gateway {
     func change(_ change: SubscriptionChange, _ kind: SubscriptionKind, of client: ClientState) -> [Reply] {
         switch change {
         case .subscribe(let names):
+            withClients { for name in names { $0.subscriptions.subscribe(client.id, to: name, kind) } }
             return names.map { name in
                 client.subscriptions[kind, default: []].insert(name)
-                subscriptions.subscribe(client.id, to: name, kind)
                 return confirmation(kind.names.subscribed, name, kind, client)
             }
         case .unsubscribe(let names):
             let names = names.isEmpty ? Array(client.subscriptions[kind] ?? []) : names
             guard !names.isEmpty else { return [confirmation(kind.names.unsubscribed, nil, kind, client)] }
+            withClients { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
             return names.map { name in
                 client.subscriptions[kind]?.remove(name)
-                subscriptions.unsubscribe(client.id, from: name, kind)
                 return confirmation(kind.names.unsubscribed, name, kind, client)
             }
         }
@@ -32,10 +33,12 @@ extension Gateway {
 
     func unsubscribeFromAll(_ client: ClientState) {
         for (kind, names) in client.subscriptions {
-            for name in names { subscriptions.unsubscribe(client.id, from: name, kind) }
+            shared.clients.withLock { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
         }
         client.subscriptions = [:]
     }
+
+    func subscriptionCount(of kind: SubscriptionKind) -> Int { shared.clients.withLock { $0.subscriptions.count(of: kind) } }
 
     private func confirmation(_ word: String, _ name: [UInt8]?, _ kind: SubscriptionKind, _ client: ClientState) -> Reply {
         .push([.text(word), name.map { .bulk($0) } ?? .null, .integer(Int64(client.subscriptionCount(with: kind)))])
@@ -49,33 +52,14 @@ extension Gateway {
 
     package func received(_ message: Broadcast) {
         switch message {
-        case .published(let publication): _ = deliver(publication)
-        case .script(let source): _ = scripts.insert(source, hash: SHA1.hexadecimal(source))
-        case .scriptsForgotten: scripts.removeAll()
+        case .published(let publication):
+            // Other nodes can't be made to wait.
+            if !(0..<loop.all.count).contains(where: { loop.all.isFull($0) }) { _ = deliver(publication) }
+        case .script(let source): _ = keep(source)
+        case .scriptsForgotten: shared.scripts.withLock { $0.removeAll() }
         case .scriptsKilled: scriptEngine?.kill()
         }
     }
 
-    func deliver(_ publication: Publication) -> Int {
-        var count = 0
-        for delivery in subscriptions.deliveries(of: publication) {
-            count += delivery.clients.count
-            let message = Reply.push(delivery.message.map { .bulk($0) })
-            // Written once for all clients that speak the same version.
-            var written: [ProtocolVersion: ByteBuffer] = [:]
-            for id in delivery.clients {
-                guard let handler = connection(id), let version = handler.client?.version else { continue }
-                let bytes =
-                    written[version]
-                    ?? {
-                        var bytes = ByteBuffer()
-                        bytes.write(message, as: version)
-                        written[version] = bytes
-                        return bytes
-                    }()
-                handler.push(bytes)
-            }
-        }
-        return count
-    }
+    func deliver(_ publication: Publication) -> Int { withClients { $0.publish(publication) } }
 }

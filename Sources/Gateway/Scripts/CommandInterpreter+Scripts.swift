@@ -1,5 +1,6 @@
 import KeyValue
 import Sharding
+import Synchronization
 
 extension RequestError {
     static let noScript = RequestError("NOSCRIPT No matching script. Please use EVAL.")
@@ -34,7 +35,7 @@ extension CommandInterpreter {
         case .source: gateway.remember(call.source)
         case .hash:
             let hash = call.source.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 + 32 : $0 }
-            guard let source = gateway.scripts.source(of: hash) else { throw .noScript }
+            guard let source = gateway.script(of: hash) else { throw .noScript }
             call.source = source
         }
         for key in call.keys where key.count > gateway.settings.keyBytesMax {
@@ -51,7 +52,7 @@ extension CommandInterpreter {
         .reply(
             .array(
                 (2..<arguments.count).map { index in
-                    .integer(gateway.scripts.source(of: Array(arguments.text(index).lowercased().utf8)) == nil ? 0 : 1)
+                    .integer(gateway.script(of: Array(arguments.text(index).lowercased().utf8)) == nil ? 0 : 1)
                 }))
     }
 
@@ -60,7 +61,7 @@ extension CommandInterpreter {
         guard arguments.count == 2 || arguments.count == 3 && (arguments.isWord(2, "ASYNC") || arguments.isWord(2, "SYNC")) else {
             throw RequestError("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
         }
-        gateway.scripts.removeAll()
+        gateway.shared.scripts.withLock { $0.removeAll() }
         gateway.broadcast(.scriptsForgotten)
         return .reply(.ok)
     }
@@ -72,7 +73,7 @@ extension CommandInterpreter {
     }
 
     func showScript(_ arguments: Arguments) throws(RequestError) -> Action {
-        guard let source = gateway.scripts.source(of: Array(arguments.text(2).lowercased().utf8)) else {
+        guard let source = gateway.script(of: Array(arguments.text(2).lowercased().utf8)) else {
             throw .noScript
         }
         return .reply(.bulk(source))

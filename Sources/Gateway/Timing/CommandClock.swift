@@ -1,5 +1,6 @@
 import NIOCore
 import Replica
+import Synchronization
 
 /// What a reply's place knows of its command.
 struct CommandUnderway {
@@ -16,16 +17,18 @@ struct CommandUnderway {
 /// Measures each command once, for `/metrics` and for the slow log.
 final class CommandClock {
     private let eventLoop: any EventLoop
+    private let shared: SharedGateway
     private let wallClockMicroseconds: @Sendable () -> UInt64
     private let shardCount: Int
     private(set) var times: CommandTimes
     private(set) var totals = CommandTotals()
-    var slowLog = SlowLog()
+    var slowLog = SlowLog.Settings()
     /// The clock is read once for all replies that leave in the same turn.
     private var replyTime: NIODeadline?
 
-    init(eventLoop: any EventLoop, shardCount: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
+    init(eventLoop: any EventLoop, shared: SharedGateway, shardCount: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
         self.eventLoop = eventLoop
+        self.shared = shared
         self.wallClockMicroseconds = wallClockMicroseconds
         self.shardCount = shardCount
         times = CommandTimes(shardCount: shardCount)
@@ -64,6 +67,7 @@ final class CommandClock {
     }
 
     private func note(_ arguments: [[UInt8]], _ nanoseconds: Int64, _ client: ClientState) {
-        slowLog.add(seconds: Int64(wallClockMicroseconds() / 1_000_000), nanoseconds: nanoseconds, arguments, client)
+        let seconds = Int64(wallClockMicroseconds() / 1_000_000)
+        shared.slowLog.withLock { $0.add(seconds: seconds, nanoseconds: nanoseconds, arguments, client, length: slowLog.length) }
     }
 }

@@ -1,3 +1,5 @@
+import Synchronization
+
 /// `SLOWLOG`: the commands of this node's clients that took long.
 extension CommandInterpreter {
     /// `SLOWLOG GET [count]`; -1 is all.
@@ -5,7 +7,7 @@ extension CommandInterpreter {
         guard arguments.count <= 3 else { throw .wrongArity("slowlog|get") }
         let count = arguments.count == 3 ? try arguments.number(at: 2) : 10
         guard count >= -1 else { throw RequestError("ERR count should be greater than or equal to -1") }
-        let entries = gateway.clock.slowLog.entries
+        let entries = gateway.shared.slowLog.withLock { $0.entries }
         return .reply(
             .array(
                 entries.prefix(count < 0 ? entries.count : Int(clamping: count)).map { entry in
@@ -17,12 +19,12 @@ extension CommandInterpreter {
     }
 
     func forgetSlowCommands() -> Action {
-        gateway.clock.slowLog.reset()
+        gateway.shared.slowLog.withLock { $0.reset() }
         return .reply(.ok)
     }
 
     /// Sets one of the slow log's settings. False if `name` is none of them.
-    static func change(_ slowLog: inout SlowLog, _ name: String, _ number: Int64?) throws(RequestError) -> Bool {
+    static func change(_ slowLog: inout SlowLog.Settings, _ name: String, _ number: Int64?) throws(RequestError) -> Bool {
         let (least, most): (Int64, Int64)
         switch name {
         case "slowlog-log-slower-than": (least, most) = (-1, .max / 1000)
@@ -33,7 +35,7 @@ extension CommandInterpreter {
             throw RequestError(
                 "ERR CONFIG SET failed (possibly related to argument '\(name)') - argument must be between \(least) and \(most) inclusive")
         }
-        if name == "slowlog-max-len" { slowLog.setLength(Int(number)) } else { slowLog.setThreshold(microseconds: number) }
+        if name == "slowlog-max-len" { slowLog.length = Int(number) } else { slowLog.thresholdMicroseconds = number < 0 ? nil : number }
         return true
     }
 }

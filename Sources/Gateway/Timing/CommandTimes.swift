@@ -42,6 +42,11 @@ package struct CommandTimes: Hashable, Sendable {
         histograms[place(kind, shard)].add(nanoseconds: nanoseconds)
     }
 
+    mutating func add(_ other: CommandTimes) {
+        for place in histograms.indices { histograms[place].add(other.histograms[place]) }
+        for place in failures.indices { failures[place] += other.failures[place] }
+    }
+
     mutating func addFailure(_ failure: ServiceFailure) { failures[FailureReason(failure).rawValue] += 1 }
 
     /// `shard` is its ordinal. Nil stands for the commands that concern no single shard.

@@ -8,10 +8,14 @@ struct CommandTotals {
     /// By the commands' ordinals.
     private var totals: [Total] = []
 
-    mutating func add(nanoseconds: Int64, command: Int) {
+    mutating func add(nanoseconds: Int64, command: Int, count: UInt64 = 1) {
         if command >= totals.count { totals += Array(repeating: Total(), count: command + 1 - totals.count) }
-        totals[command].count += 1
+        totals[command].count += count
         totals[command].nanoseconds += nanoseconds
+    }
+
+    mutating func add(_ other: CommandTotals) {
+        for (command, total) in other.totals.enumerated() { add(nanoseconds: total.nanoseconds, command: command, count: total.count) }
     }
 
     /// Those that have been answered, as in Redis.

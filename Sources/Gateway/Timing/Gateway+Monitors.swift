@@ -1,7 +1,17 @@
 import KeyValue
+import Synchronization
 
 /// `MONITOR`: shows each command of this node's clients as it comes.
 extension Gateway {
+    func startMonitoring(_ client: ClientState) {
+        shared.clients.withLock { _ = $0.monitors.insert(client.id) }
+        sharedStateChanged()
+    }
+
+    func stopMonitoring(_ client: ClientState) {
+        if hasMonitors, shared.clients.withLock({ $0.monitors.remove(client.id) }) != nil { sharedStateChanged() }
+    }
+
     func show(_ arguments: Arguments, of client: ClientState) {
         let microseconds = wallClockMicroseconds()
         let fraction = String(1_000_000 + microseconds % 1_000_000).dropFirst()
@@ -9,7 +19,7 @@ extension Gateway {
         let words = SlowLog.withoutSecrets(RequestCopies().copy(arguments).arguments).map(Self.quoted)
         let line =
             "\(microseconds / 1_000_000).\(fraction) [\(client.database.number) \(client.remoteAddress)] \(words.joined(separator: " "))"
-        for id in monitors { connection(id)?.push(.simple(line)) }
+        withClients { $0.send(.simple(line), to: $0.monitors) }
     }
 
     private static func quoted(_ bytes: [UInt8]) -> String {

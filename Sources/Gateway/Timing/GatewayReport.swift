@@ -1,4 +1,6 @@
-/// A gateway's numbers at one moment. `INFO` shows the same ones.
+import Loops
+
+/// The numbers of a node's gateways at one moment. `INFO` shows the same ones.
 package struct GatewayReport: Sendable {
     package let counters: GatewayCounters
     package let times: CommandTimes
@@ -11,9 +13,20 @@ package struct GatewayReport: Sendable {
 }
 
 extension Gateway {
-    package var report: GatewayReport {
-        GatewayReport(
-            counters: counters, times: clock.times, clients: connectedClients, clientsMax: limits.clientsMax,
-            unfinishedRequestBytes: unfinishedBytes, waitingRequestBytes: waitingRequests.bytes, waitingReplyBytes: waitingReplyBytes)
+    package func report(completion: @escaping (GatewayReport) -> Void) {
+        gather { gateway in
+            (counters: gateway.counters, times: gateway.clock.times)
+        } completion: { [self] loops in
+            var sum = loops[0]
+            for other in loops.dropFirst() {
+                sum.counters.add(other.counters)
+                sum.times.add(other.times)
+            }
+            completion(
+                GatewayReport(
+                    counters: sum.counters, times: sum.times, clients: connectedClients, clientsMax: options.clientsMax,
+                    unfinishedRequestBytes: unfinishedBytes, waitingRequestBytes: shared.waitingRequests.bytes,
+                    waitingReplyBytes: waitingReplyBytes))
+        }
     }
 }

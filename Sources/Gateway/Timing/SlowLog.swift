@@ -15,26 +15,24 @@ struct SlowLog {
     /// An entry may take some 4 KiB.
     static let lengthMax = 10_000
 
-    /// Nil: nothing is noted. Redis notes from 10 ms on, where it counts only its own work. Here a write also waits for other datacenters.
-    private(set) var thresholdMicroseconds: Int64? = 100_000
-    private(set) var length = 128
+    struct Settings {
+        /// Nil: nothing is noted. Redis notes from 10 ms on, where it counts only its own work. Here a write also waits for other datacenters.
+        var thresholdMicroseconds: Int64? = 100_000
+        var length = 128
+
+        func isSlow(nanoseconds: Int64) -> Bool { thresholdMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
+    }
+
     /// The newest is the first.
     private(set) var entries: Deque<Entry> = []
     private var next: Int64 = 0
 
-    func isSlow(nanoseconds: Int64) -> Bool { thresholdMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
+    mutating func shorten(to length: Int) { entries.removeLast(max(0, entries.count - length)) }
 
-    mutating func setThreshold(microseconds: Int64) { thresholdMicroseconds = microseconds < 0 ? nil : microseconds }
-
-    mutating func setLength(_ length: Int) {
-        self.length = length
-        entries.removeLast(max(0, entries.count - length))
-    }
-
-    mutating func add(seconds: Int64, nanoseconds: Int64, _ arguments: [[UInt8]], _ client: ClientState) {
+    mutating func add(seconds: Int64, nanoseconds: Int64, _ arguments: [[UInt8]], _ client: ClientState, length: Int) {
         defer { next += 1 }
         guard length > 0 else { return }
-        if entries.count >= length { entries.removeLast() }
+        shorten(to: length - 1)
         entries.prepend(
             Entry(
                 number: next, seconds: seconds, microseconds: nanoseconds / 1000, arguments: Self.withoutSecrets(arguments),

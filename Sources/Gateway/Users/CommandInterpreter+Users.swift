@@ -1,4 +1,5 @@
 import NIOCore
+import Synchronization
 
 /// Who the client is, and what it may do.
 extension CommandInterpreter {
@@ -126,16 +127,17 @@ extension CommandInterpreter {
     func accessLog(_ arguments: Arguments) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .wrongArity("acl|log") }
         if arguments.count == 3, arguments.isWord(2, "RESET") {
-            gateway.accessLog.removeAll()
+            gateway.shared.accessLog.withLock { $0.removeAll() }
             return .reply(.ok)
         }
         let count = arguments.count == 3 ? try arguments.number(at: 2) : 10
+        let entries = gateway.shared.accessLog.withLock { $0.entries }
         let now = gateway.eventLoop.now
         let wallClock = Int64(clamping: gateway.wallClockMicroseconds() / 1000)
         let time = { (instant: NIODeadline) in Reply.integer(wallClock - (now - instant).nanoseconds / 1_000_000) }
         return .reply(
             .array(
-                gateway.accessLog.entries.prefix(Int(clamping: max(0, count))).map { entry in
+                entries.prefix(Int(clamping: max(0, count))).map { entry in
                     .map([
                         .text("count"), .integer(Int64(entry.count)), .text("reason"), .text(entry.reason.rawValue),
                         .text("context"), .text(entry.context.rawValue), .text("object"), .text(entry.object),

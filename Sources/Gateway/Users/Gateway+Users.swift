@@ -1,10 +1,16 @@
+import Loops
 import NIOCore
+import Synchronization
 
 extension Gateway {
     /// Lets these users in from now on. Who is connected goes on with the new rights, and is cut off if the user is gone or off.
     package func use(_ users: Users) {
-        self.users = users
         scriptEngine?.use(users)
+        onEveryLoop { $0.follow(users) }
+    }
+
+    private func follow(_ users: Users) {
+        self.users = users
         for handler in connections {
             guard let client = handler.client else { continue }
             guard client.hasAuthenticated, let name = client.user?.name else {
@@ -23,9 +29,8 @@ extension Gateway {
         case .key: counters.refusedKeys += 1
         case .channel: counters.refusedChannels += 1
         }
-        accessLog.add(
-            reason, context, object, user: user ?? client.user?.name ?? "default", client: client.line(at: eventLoop.now), at: eventLoop.now
-        )
+        let (name, line) = (user ?? client.user?.name ?? "default", client.line(at: eventLoop.now))
+        shared.accessLog.withLock { $0.add(reason, context, object, user: name, client: line, at: eventLoop.now) }
     }
 }
 

@@ -60,7 +60,7 @@ package struct StartCheck {
     private static func openFiles(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String) -> CheckFinding {
         let openFiles = OpenFiles.withRaisedLimit()
         let usualMax = GatewayLimits().clientsMax
-        let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, atMost: usualMax)
+        let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: LoopPlacement.defaultCount(), atMost: usualMax)
         let text = "\(openFiles.limit) open files allow \(clientsMax) clients"
         return clientsMax < usualMax ? .note("\(text): raise the limit (ulimit -Hn, LimitNOFILE=) for up to \(usualMax)") : .sound(text)
     }

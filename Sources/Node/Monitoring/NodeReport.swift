@@ -1,7 +1,7 @@
 import Gateway
 import Replica
 
-/// What a node's parts report at one moment. It is gathered on the node's event loop, and made into text elsewhere.
+/// What a node's parts report at one moment. It is gathered on the node's event loops, and made into text elsewhere.
 struct NodeReport: Sendable {
     let status: StatusDocument
     /// In the order of `status.shards`.

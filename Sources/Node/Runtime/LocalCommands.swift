@@ -2,7 +2,7 @@ import KeyValue
 import NIOCore
 import Replica
 
-/// Commands of the node's own process. They take the same way as those of its clients. Confined to the node's event loop.
+/// Commands of the node's own process. They take the same way as those of its clients. Confined to one event loop.
 final class LocalCommands {
     /// As many as 64 connections may have.
     private static let waitingMax = 65_536

@@ -1,7 +1,7 @@
 import NIOCore
 import Paxos
 
-/// Wakes a node's shards. One timer of the event loop serves them all, and those that are due at nearly the same time share a turn. Confined to the
+/// Wakes one loop's shards. One timer of the event loop serves them all, and those that are due at nearly the same time share a turn. Confined to the
 /// event loop.
 final class LoopAlarm {
     private let eventLoop: NIOIsolatedEventLoop

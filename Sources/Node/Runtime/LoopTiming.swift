@@ -3,7 +3,7 @@ import Paxos
 import Randomness
 import Replica
 
-/// Time, random numbers and turns for one shard server, on the node's event loop.
+/// Time, random numbers and turns for one shard server, on its event loop.
 final class LoopTiming: TimingPort {
     private let eventLoop: NIOIsolatedEventLoop
     private let alarm: LoopAlarm

@@ -1,116 +1,96 @@
-import Encryption
 import Gateway
 import KeyValue
 import Logging
+import Loops
 import NIOCore
 import Paxos
 import Replica
 import Sharding
-import Storage
 import Transport
 
-/// Everything of a node that runs on its event loop: the transport, the shard servers, the router and the gateway. Confined to that event
-/// loop.
+/// Everything of a node that runs on one of its event loops: some shards, a router and a gateway. The first loop also has the transport and
+/// the port for clients, and speaks for the whole node. Confined to its loop.
 final class NodeRuntime {
-    private let eventLoop: any EventLoop
+    let loop: Loop
+    let gateway: Gateway
+    let describer: StatusSource
+    let localCommands: LocalCommands
     private let mailbox: StorageMailbox
-    private let transport: PeerTransport
     private let shards: NodeShards
     private let host: ShardHost
-    private let gatewayServer: GatewayServer
-    private let describer: StatusSource
+    /// Nil on all loops but the first.
+    private let ports: (peers: PeerTransport, clients: GatewayServer)?
     private let roleStatus: RoleStatus?
-    let localCommands: LocalCommands
-    /// One promise for each shard, while it hands leadership over.
-    private var handovers: [EventLoopPromise<Void>] = []
 
-    init(
-        cluster: ClusterDescription, node: NodeDescription, storage: NodeStorage, disk: DiskUsage, mailbox: StorageMailbox,
-        clientsMax: Int, encryption: Encryption?, users: Users, file: OwnClusterFile, manager: ServiceManager?, eventLoop: any EventLoop,
-        log: Logger
-    ) {
-        let shards = NodeShards(cluster, mailbox)
-        let roleStatus = manager.map { RoleStatus($0, shards, eventLoop: eventLoop) }
-        let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
-        let transport = PeerTransport(
-            description: cluster, node: node.id, eventLoop: eventLoop, encryption: encryption,
-            handlers: TransportHandlers(
-                onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
-                onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
-                onBroadcast: { message, _ in shards.gateway?.received(message) }, onStreamsChanged: { shards.streamsChanged(with: $0) },
-                log: { log.notice("\($0)") }))
-        host = ShardHost(
-            cluster: cluster, node: node, storage: storage, shards: shards, transport: transport, scripts: scripts, roleStatus: roleStatus,
-            file: file, eventLoop: eventLoop, log: log)
-        let describer = StatusSource(cluster: cluster, node: node, shards: shards, disk: disk, transport: transport)
+    init(_ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGateway) {
+        let (cluster, node, log, eventLoop) = (parts.cluster, parts.node, parts.log, loop.eventLoop)
+        let isFirst = loop.index == LoopPlacement.first
+        let shards = NodeShards(parts, loop: loop, members: allShards)
+        let transport = isFirst ? Self.makeTransport(parts, shards) : nil
+        roleStatus = isFirst ? parts.manager.map { RoleStatus($0, shards, eventLoop: eventLoop) } : nil
+        shards.transport = transport
+        shards.roleStatus = roleStatus
+        host = ShardHost(parts, shards: shards)
+        describer = StatusSource(cluster: cluster, node: node, shards: shards, disk: parts.disk)
         let router = Router(
             cluster: cluster, shards: host.makeAll(), describer: describer, random: { UInt64.random(in: .min ... .max) },
             clock: RouterClock(
                 now: { BootClock.now },
                 later: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
         router.host = host
-        host.router = router
-        var limits = GatewayLimits()
-        limits.clientsMax = clientsMax
+        shards.router = router
         let gateway = Gateway(
-            eventLoop: eventLoop, service: router, settings: cluster.settings, limits: limits,
-            address: node.listening(for: node.client),
-            version: Version.text, wallClockMicroseconds: WallClock.microseconds, scriptEngine: scripts,
-            broadcast: { [unowned transport] in transport.send($0) })
-        gateway.use(users)
-        gateway.clusterFile = file.text
-        describer.gateway = gateway
+            loop: loop, shared: shared, service: router, address: node.listening(for: node.client), version: Version.text,
+            wallClockMicroseconds: WallClock.microseconds, scriptEngine: parts.scripts, broadcast: { shards.broadcast($0) })
+        gateway.clusterFile = parts.file.text
         shards.gateway = gateway
-        self.describer = describer
-        self.eventLoop = eventLoop
-        self.mailbox = mailbox
-        self.transport = transport
-        self.shards = shards
-        gatewayServer = GatewayServer(gateway, encryption: encryption) { log.warning("clients: \($0)") }
+        ports = transport.map { ($0, GatewayServer(gateway, group: group, encryption: parts.encryption) { log.warning("clients: \($0)") }) }
         localCommands = LocalCommands(router)
-        self.roleStatus = roleStatus
+        mailbox = parts.mailboxes[loop.index]
+        self.loop = loop
+        self.gateway = gateway
+        self.shards = shards
     }
 
-    func use(_ users: Users) { gatewayServer.gateway.use(users) }
+    private static func makeTransport(_ parts: NodeParts, _ shards: NodeShards) -> PeerTransport {
+        PeerTransport(
+            description: parts.cluster, node: parts.node.id, eventLoop: shards.loop.eventLoop, encryption: parts.encryption,
+            handlers: TransportHandlers(
+                onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
+                onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
+                onBroadcast: { message, _ in shards.gateway?.received(message) }, onStreamsChanged: { shards.streamsChanged(with: $0) },
+                log: { [log = parts.log] in log.notice("\($0)") }))
+    }
 
     /// Fails if a port can't be opened.
     func start() -> EventLoopFuture<Void> {
-        let this = NIOLoopBound(self, eventLoop: eventLoop)
-        mailbox.open { [eventLoop] in
+        let this = NIOLoopBound(self, eventLoop: loop.eventLoop)
+        mailbox.open { [eventLoop = loop.eventLoop] in
             eventLoop.execute { this.value.shards.deliver() }
         }
         roleStatus?.changed()
-        return transport.start().flatMap { this.value.gatewayServer.start() }
+        guard let ports else { return loop.openPipe() }
+        // Another loop may know the cluster's identity, which the transport needs for its first message.
+        loop.takePosted()
+        return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { ports.clients.start() }.nonisolated()
     }
 
-    /// Nil before everything is there.
-    func report() -> NodeReport? { describer.report() }
-
-    /// Takes no more requests, hands leadership over, and answers what is under way. Completes when all of that is done.
-    func leave() -> EventLoopFuture<Void> {
-        let this = NIOLoopBound(self, eventLoop: eventLoop)
+    /// For the first loop. The whole node takes no more requests, hands leadership over, and answers what is under way.
+    func leave(completion: @escaping () -> Void) {
         roleStatus?.stop()
-        // While clients take their last replies, leadership may have returned to this node, if the cluster file prefers it. So it is handed
-        // over again.
-        return handOver().and(gatewayServer.stop()).flatMap { _ in this.value.handOver() }
-    }
-
-    private func handOver() -> EventLoopFuture<Void> {
-        let promises = shards.servers.map { shard in
-            let promise = eventLoop.makePromise(of: Void.self)
-            shard.handOver { promise.succeed() }
-            return promise
+        let answered = ports?.clients.stop()
+        shards.handOver { [shards] in
+            // While clients take their last replies, leadership may have returned to this node, if the cluster file prefers it. So it is
+            // handed over again.
+            answered?.assumeIsolated().whenComplete { _ in shards.handOver(completion: completion) }
         }
-        handovers += promises
-        return EventLoopFuture.andAllComplete(promises.map(\.futureResult), on: eventLoop)
     }
 
-    /// From here on, the node receives, sends and decides nothing.
+    /// Once all loops have stopped, the node receives, sends and decides nothing.
     func stop() -> EventLoopFuture<Void> {
         mailbox.close()
         host.stop()
-        for handover in handovers { handover.succeed() }
         localCommands.stop()
-        return transport.stop()
+        return ports?.peers.stop() ?? loop.eventLoop.makeSucceededVoidFuture()
     }
 }

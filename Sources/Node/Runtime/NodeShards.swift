@@ -1,13 +1,19 @@
 import Gateway
 import KeyValue
+import Loops
 import Paxos
 import Replica
 import Sharding
+import Transport
 
-/// A node's shards, by their places in the cluster file: those that have a replica here, and those that only other nodes have. It delivers their work:
+/// One event loop's shards, by their places in the cluster file: those that have a replica here, and those that only other nodes have. It delivers their work:
 /// messages from other nodes, completions from storage, and the shards' own turns. Each piece of work begins with storage's completions, because
 /// these do not always wake the event loop. Confined to that loop.
-final class NodeShards {
+final class NodeShards: LoopMember {
+    let loop: Loop
+    let members: PerLoop<NodeShards>
+    /// The loop of each shard of the node.
+    let owners: [Int]
     private let mailbox: StorageMailbox
     private let ordinals: [ShardID: Int]
     private var replicated: [ShardServer?]
@@ -15,14 +21,25 @@ final class NodeShards {
     private var remote: [RemoteShard?]
     /// Takes what concerns no shard.
     weak var gateway: Gateway?
+    weak var router: Router?
+    /// Only the first loop has these.
+    unowned var transport: PeerTransport?
+    weak var roleStatus: RoleStatus?
     var heartbeats: NodeHeartbeats?
 
-    init(_ cluster: ClusterDescription, _ mailbox: StorageMailbox) {
-        self.mailbox = mailbox
+    init(_ parts: NodeParts, loop: Loop, members: PerLoop<NodeShards>) {
+        let cluster = parts.cluster
+        self.loop = loop
+        self.members = members
+        owners = parts.placement.owners
+        mailbox = parts.mailboxes[loop.index]
         ordinals = Dictionary(uniqueKeysWithValues: cluster.shards.enumerated().map { ($1.id, $0) })
         replicated = Array(repeating: nil, count: cluster.shards.count)
         remote = replicated.map { _ in nil }
+        members.add(self, on: loop)
     }
+
+    func owns(_ ordinal: Int) -> Bool { owners[ordinal] == loop.index }
 
     /// Those with a replica here.
     var servers: [ShardServer] { replicated.compactMap(\.self) }
@@ -54,11 +71,15 @@ final class NodeShards {
     /// A message for a shard that the cluster file does not have is dropped.
     func received(_ envelope: Envelope, _ shard: ShardID) {
         guard let ordinal = ordinals[shard] else { return }
+        guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(envelope, shard) } }
+        loop.takePosted()
         if replicated[ordinal] == nil { remote[ordinal]?.received(envelope) } else { perform(ordinal) { $0.received(envelope) } }
     }
 
     func received(_ message: ServiceMessage, from node: NodeID, _ shard: ShardID) {
         guard let ordinal = ordinals[shard] else { return }
+        guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(message, from: node, shard) } }
+        loop.takePosted()
         if replicated[ordinal] == nil {
             remote[ordinal]?.received(message, from: node)
         } else {
@@ -69,6 +90,44 @@ final class NodeShards {
 
     func streamsChanged(with nodes: [NodeID]) {
         gateway?.streamsChanged(with: nodes)
-        for ordinal in replicated.indices { perform(ordinal) { $0.streamsChanged(with: nodes) } }
+        onEveryLoop { shards in
+            for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamsChanged(with: nodes) } }
+        }
+    }
+
+    /// For a message from or to another node. It is dropped if that loop is full: senders repeat what gets no answer.
+    func pass(to index: Int, _ work: @escaping @Sendable (NodeShards) -> Void) {
+        if !loop.all.isFull(index) { on(index, work) }
+    }
+
+    func broadcast(_ message: Broadcast) {
+        if let transport { return transport.send(message) }
+        let byteCount =
+            switch message {
+            case .published(let publication): publication.channel.count + publication.payload.count
+            case .script(let source): source.count
+            case .scriptsForgotten, .scriptsKilled: 0
+            }
+        on(LoopPlacement.first, byteCount: byteCount) { $0.transport?.send(message) }
+    }
+
+    func identifyCluster(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.clusterIdentity = checksum } }
+
+    func rolesChanged() { on(LoopPlacement.first) { $0.roleStatus?.changed() } }
+
+    /// Hands over the leadership of the shards on all loops.
+    func handOver(completion: @escaping () -> Void) {
+        askEveryLoop { (shards, done: @escaping (()) -> Void) in
+            var leftCount = shards.servers.count
+            if leftCount == 0 { done(()) }
+            for server in shards.servers {
+                server.handOver {
+                    leftCount -= 1
+                    if leftCount == 0 { done(()) }
+                }
+            }
+        } completion: { _ in
+            completion()
+        }
     }
 }

@@ -30,7 +30,8 @@ final class NodeStorage: Sendable {
     private let directory: String
     private let cluster: ClusterDescription
     private let node: NodeDescription
-    private let mailbox: StorageMailbox
+    /// For each shard, that of its event loop.
+    private let mailboxes: [StorageMailbox]
     private let log: Logger
     private let lock: NodeLock
     /// When this process got the lock. Any earlier process that held the lock had ended by then.
@@ -44,12 +45,12 @@ final class NodeStorage: Sendable {
     private static let removedSuffix = ".removed"
 
     init(
-        directory: String, cluster: ClusterDescription, node: NodeDescription, mailbox: StorageMailbox, log: Logger
+        directory: String, cluster: ClusterDescription, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger
     ) throws(ExitFailure) {
         self.directory = directory
         self.cluster = cluster
         self.node = node
-        self.mailbox = mailbox
+        self.mailboxes = mailboxes
         self.log = log
         do throws(StorageError) {
             lock = try NodeLock(directory: directory)
@@ -57,7 +58,7 @@ final class NodeStorage: Sendable {
             Self.finishRemovals(in: directory)
             try Self.checkFits(directory, cluster)
             threads = try StorageThreads()
-            replicas = Mutex(try Self.openAll(directory, cluster, node, threads, mailbox, log))
+            replicas = Mutex(try Self.openAll(directory, cluster, node, threads, mailboxes, log))
         } catch {
             throw ExitFailure(error)
         }
@@ -65,13 +66,14 @@ final class NodeStorage: Sendable {
 
     /// Opens the replicas side by side. A node has those that the cluster file gives it, and those that it had before.
     private static func openAll(
-        _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription, _ threads: StorageThreads, _ mailbox: StorageMailbox,
+        _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription, _ threads: StorageThreads,
+        _ mailboxes: [StorageMailbox],
         _ log: Logger
     ) throws(StorageError) -> [Int: Replica] {
         let ordinals = ordinals(directory, cluster, node)
         let queues = ordinals.map { _ in threads.makeQueues() }
         let opened = threads.forEachLedger(queues) { (place) throws(StorageError) in
-            try open(ordinals[place], directory, cluster, node, queues[place], mailbox, log)
+            try open(ordinals[place], directory, cluster, node, queues[place], mailboxes, log)
         }
         do throws(StorageError) {
             var replicas: [Int: Replica] = [:]
@@ -95,13 +97,13 @@ final class NodeStorage: Sendable {
 
     private static func open(
         _ ordinal: Int, _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription, _ queues: StorageThreads.Queues,
-        _ mailbox: StorageMailbox, _ log: Logger
+        _ mailboxes: [StorageMailbox], _ log: Logger
     ) throws(StorageError) -> Replica {
         let shard = cluster.shards[ordinal]
         let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
         let files = try ReplicaDirectory(nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard)).open(
             ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
-            snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailbox, log), nodeNames: nodeNames,
+            snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailboxes, log), nodeNames: nodeNames,
             medium: .operatingSystem(limits: StorageLimits(cluster.settings)),
             random: { UInt64.random(in: .min ... .max) })
         return Replica(files: files, queues: queues)
@@ -124,7 +126,7 @@ final class NodeStorage: Sendable {
             completion(
                 Result { () throws(StorageError) in
                     do throws(StorageError) {
-                        let replica = try Self.open(ordinal, directory, cluster, node, queues, mailbox, log)
+                        let replica = try Self.open(ordinal, directory, cluster, node, queues, mailboxes, log)
                         replicas.withLock { $0[ordinal] = replica }
                         return replica.files
                     } catch {
@@ -182,10 +184,10 @@ final class NodeStorage: Sendable {
         lock.release()
     }
 
-    private static func handlers(_ ordinal: Int, _ shard: String, _ mailbox: StorageMailbox, _ log: Logger) -> StorageHandlers {
+    private static func handlers(_ ordinal: Int, _ shard: String, _ mailboxes: [StorageMailbox], _ log: Logger) -> StorageHandlers {
         let shardLog = NodeLog.of(shard, log)
         return StorageHandlers(
-            completed: { mailbox.post($0, from: ordinal) },
+            completed: { mailboxes[ordinal].post($0, from: ordinal) },
             failed: { error in
                 // There is no retry, answer or cleanup. Recovery starts from what is on disk.
                 log.critical("\(error)")

@@ -1,8 +1,9 @@
+import Loops
 import NIOCore
 import Replica
 
 /// Tells the service manager which shards the node leads. Changes of a short while are told together, since an election may concern many shards.
-/// Confined to the node's event loop.
+/// Confined to the node's first event loop.
 final class RoleStatus {
     private static let delay = TimeAmount.milliseconds(100)
 
@@ -25,14 +26,17 @@ final class RoleStatus {
         eventLoop.scheduleTask(in: Self.delay) { [weak self] in
             guard let self, !isStopped else { return }
             isDue = false
-            manager.say(text())
+            shards.gather {
+                $0.servers.map(\.report)
+            } completion: { reports in
+                if !self.isStopped { self.manager.say(Self.text(Array(reports.joined()))) }
+            }
         }
     }
 
     func stop() { isStopped = true }
 
-    private func text() -> String {
-        let reports = shards.servers.map(\.report)
+    private static func text(_ reports: [ShardReport]) -> String {
         let exceptions = [
             ("without a leader", reports.count { $0.role == .follower && $0.leader == nil }),
             ("waiting for other nodes", reports.count { $0.role == .bootstrapping }),

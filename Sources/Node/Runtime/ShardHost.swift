@@ -1,6 +1,7 @@
 import Foundation
 import Gateway
 import Logging
+import Loops
 import NIOCore
 import Paxos
 import Replica
@@ -8,20 +9,19 @@ import Sharding
 import Storage
 import Transport
 
-/// Makes a node's shards, and adds and removes their replicas while the node runs. Confined to the node's event loop.
+/// Makes one event loop's shards, and adds and removes their replicas while the node runs. Confined to that loop.
 final class ShardHost {
     private let cluster: ClusterDescription
     private let node: NodeDescription
     private let storage: NodeStorage
     private let shards: NodeShards
-    private let transport: PeerTransport
+    private let network: any NetworkPort
     private let scripts: ScriptEngine
-    private let roleStatus: RoleStatus?
     private let file: OwnClusterFile
     private let eventLoop: any EventLoop
     private let alarm: LoopAlarm
-    private let elections = ElectionTurns()
-    private let leases = SharedLeases(process: .random(in: .min ... .max))
+    private let elections: ElectionTurns
+    private let leases: SharedLeases
     private let log: Logger
     /// A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
@@ -30,24 +30,23 @@ final class ShardHost {
     private var remoteTimings: [LoopTiming] = []
     /// Who waits until a replica is added or removed, by the shard's place in the cluster.
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
-    weak var router: Router?
 
     private static let retiringStep = TimeAmount.milliseconds(100)
+    /// Of the whole node. Each loop has its share, but at least a few: one group without a quorum must not hold up all others.
+    private static let candidatesMax = 32
 
-    init(
-        cluster: ClusterDescription, node: NodeDescription, storage: NodeStorage, shards: NodeShards, transport: PeerTransport,
-        scripts: ScriptEngine, roleStatus: RoleStatus?, file: OwnClusterFile, eventLoop: any EventLoop, log: Logger
-    ) {
-        self.cluster = cluster
-        self.node = node
-        self.storage = storage
+    init(_ parts: NodeParts, shards: NodeShards) {
+        cluster = parts.cluster
+        node = parts.node
+        storage = parts.storage
+        scripts = parts.scripts
+        leases = parts.leases
+        file = parts.file
+        log = parts.log
         self.shards = shards
-        self.transport = transport
-        self.scripts = scripts
-        self.roleStatus = roleStatus
-        self.file = file
-        self.eventLoop = eventLoop
-        self.log = log
+        network = shards.transport ?? TransportOnOtherLoop(from: shards)
+        elections = ElectionTurns(candidatesMax: max(Self.candidatesMax / parts.placement.count, 4))
+        eventLoop = shards.loop.eventLoop
         alarm = LoopAlarm(eventLoop: eventLoop)
         identifyingShard = cluster.identifyingShard
         timings = cluster.shards.map { _ in nil }
@@ -57,12 +56,19 @@ final class ShardHost {
     func makeAll() -> [any CommandExecutor] {
         let now = BootClock.now
         elections.started(within: now - storage.lockedAt, at: now)
-        shards.heartbeats = NodeHeartbeats(
-            leases, timing: LoopTiming(eventLoop: eventLoop, alarm: alarm), send: { [unowned transport] in transport.send($0, to: $1) },
-            wake: { [unowned shards] ordinal in shards.perform(ordinal) { $0.endQuiescence() } })
-        return cluster.shards.indices.map { ordinal in
-            if let replica = storage.replica(ofShard: ordinal) { makeServer(ordinal, replica) } else { makeRemote(ordinal) }
+        shards.heartbeats = shards.transport.map(makeHeartbeats)
+        return cluster.shards.indices.map { ordinal -> any CommandExecutor in
+            guard shards.owns(ordinal) else { return ShardOnOtherLoop(ordinal, from: shards) }
+            return if let replica = storage.replica(ofShard: ordinal) { makeServer(ordinal, replica) } else { makeRemote(ordinal) }
         }
+    }
+
+    private func makeHeartbeats(_ transport: PeerTransport) -> NodeHeartbeats {
+        NodeHeartbeats(
+            leases, timing: LoopTiming(eventLoop: eventLoop, alarm: alarm), send: { [unowned transport] in transport.send($0, to: $1) },
+            wake: { [unowned shards] ordinal in
+                shards.on(shards.owners[ordinal]) { owner in owner.perform(ordinal) { $0.endQuiescence() } }
+            })
     }
 
     private func settings(_ shard: ShardDescription) -> ShardServer.Settings {
@@ -78,19 +84,19 @@ final class ShardHost {
         let server = ShardServer(
             settings: settings(shard), recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
             aloneSince: storage.lockedAt, ledger: replica.ledger, table: replica.table, snapshots: replica.snapshots,
-            procedures: scripts.port(for: [shard] + cluster.receivers(of: shard), on: eventLoop), network: transport, timing: timing,
+            procedures: scripts.port(for: [shard] + cluster.receivers(of: shard), on: eventLoop), network: network, timing: timing,
             elections: elections, leases: leases, ordinal: ordinal)
         let log = NodeLog.of(shard.name, log)
         let isIdentifying = shard.id == identifyingShard
-        server.onNotice = { [unowned server, unowned transport, weak roleStatus, cluster] in
+        server.onNotice = { [unowned server, unowned shards, cluster] in
             log.notice("\(NoticeText.of($0, cluster))")
-            if isIdentifying { transport.clusterIdentity = server.genesisChecksum }
-            roleStatus?.changed()
+            if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
+            shards.rolesChanged()
         }
-        if isIdentifying { transport.clusterIdentity = server.genesisChecksum }
+        if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
         server.onProblem = { [cluster] in log.error("\(NoticeText.of($0, cluster))") }
         server.onChanges = { [unowned shards] in shards.gateway?.changed($0) }
-        server.shard = { [weak self] in self?.router?.plainShard($0) }
+        server.shard = { [unowned shards] in shards.router?.plainShard($0) }
         shards.set(server, at: ordinal)
         timing.endTurn = { [unowned shards] in shards.perform(ordinal) { $0.endTurn() } }
         timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.woke() } }
@@ -100,7 +106,7 @@ final class ShardHost {
     private func makeRemote(_ ordinal: Int) -> RemoteShard {
         let timing = LoopTiming(eventLoop: eventLoop, alarm: alarm)
         remoteTimings.append(timing)
-        let shard = RemoteShard(settings: settings(cluster.shards[ordinal]), network: transport, timing: timing)
+        let shard = RemoteShard(settings: settings(cluster.shards[ordinal]), network: network, timing: timing)
         shard.onChanges = { [unowned shards] in shards.gateway?.changed($0) }
         shards.set(shard, at: ordinal)
         timing.endTurn = { [unowned shard] in shard.endTurn() }
@@ -116,6 +122,10 @@ final class ShardHost {
 
 extension ShardHost: NodeHost {
     func addReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+        guard shards.owns(ordinal) else {
+            return shards.ask(
+                shards.owners[ordinal], { $0.router?.host?.addReplica(ofShard: ordinal, completion: $1) }, completion: completion)
+        }
         guard shards.server(ordinal) == nil else { return completion(.done) }
         guard begin(ordinal, completion) else { return }
         let this = NIOLoopBound(self, eventLoop: eventLoop)
@@ -127,7 +137,7 @@ extension ShardHost: NodeHost {
     private func added(_ ordinal: Int, _ result: Result<OpenReplica, StorageError>) {
         switch result {
         case .success(let replica):
-            router?.use(makeServer(ordinal, replica), forShard: ordinal)
+            shards.router?.use(makeServer(ordinal, replica), forShard: ordinal)
             NodeLog.of(cluster.shards[ordinal].name, log).notice("a new replica waits for its place in the group")
             end(ordinal, .done)
         case .failure(let error): end(ordinal, .refused("ERR \(error)"))
@@ -135,12 +145,16 @@ extension ShardHost: NodeHost {
     }
 
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+        guard shards.owns(ordinal) else {
+            return shards.ask(
+                shards.owners[ordinal], { $0.router?.host?.removeReplica(ofShard: ordinal, completion: $1) }, completion: completion)
+        }
         guard let server = shards.server(ordinal) else { return completion(.done) }
         guard server.report.isDispensable else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
         guard begin(ordinal, completion) else { return }
-        router?.use(shards.remote(ordinal) ?? makeRemote(ordinal), forShard: ordinal)
+        shards.router?.use(shards.remote(ordinal) ?? makeRemote(ordinal), forShard: ordinal)
         retire(server, ordinal, until: .now() + .nanoseconds(cluster.settings.requestTimeout.nanoseconds))
     }
 
@@ -154,7 +168,7 @@ extension ShardHost: NodeHost {
         timings[ordinal]?.stop()
         timings[ordinal] = nil
         shards.set(nil, at: ordinal)
-        roleStatus?.changed()
+        shards.rolesChanged()
         let this = NIOLoopBound(self, eventLoop: eventLoop)
         storage.removeReplica(ofShard: ordinal) { [eventLoop] result in
             eventLoop.execute { this.value.removed(ordinal, result) }

@@ -1,36 +1,59 @@
 import Gateway
 import Glibc
+import Loops
 import Paxos
 import Replica
 import Sharding
 import Storage
 import Transport
 
-/// Composes a node's status from what its parts report. Confined to the node's event loop.
+/// Composes a node's status from what its parts on all event loops report. Confined to one of them.
 final class StatusSource: NodeDescriber {
+    private struct ShardState {
+        let ordinal: Int
+        /// Nil without a replica.
+        let report: ShardReport?
+        let remoteLeader: NodeID?
+        let load: ShardLoad
+    }
+
+    private struct LoopState {
+        let shards: [ShardState]
+        let peers: [PeerStatus]
+        let transport: TransportCounters?
+
+        init(_ own: NodeShards) {
+            shards = own.owners.indices.filter(own.owns).map {
+                ShardState(ordinal: $0, report: own.server($0)?.report, remoteLeader: own.remote($0)?.leader, load: own.load($0))
+            }
+            peers = own.transport?.status() ?? []
+            transport = own.transport?.counters
+        }
+    }
+
     private let cluster: ClusterDescription
     private let node: NodeDescription
     private let shards: NodeShards
     private let disk: DiskUsage
-    private let transport: PeerTransport
     private let startedAt = WallClock.microseconds()
-    weak var gateway: Gateway?
 
-    init(cluster: ClusterDescription, node: NodeDescription, shards: NodeShards, disk: DiskUsage, transport: PeerTransport) {
+    init(cluster: ClusterDescription, node: NodeDescription, shards: NodeShards, disk: DiskUsage) {
         self.disk = disk
         self.cluster = cluster
         self.node = node
         self.shards = shards
-        self.transport = transport
     }
 
-    func statusJSON() -> String {
+    func statusJSON(completion: @escaping (String) -> Void) {
         disk.refresh()
-        return JSONText.of(document())
+        gather { document, _ in completion(JSONText.of(document)) }
     }
 
-    func info() -> [(section: String, fields: [(String, String)])] {
-        let document = document()
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
+        gather { document, _ in completion(Self.sections(document)) }
+    }
+
+    private static func sections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
         // Every node takes writes.
         var replication = [("role", "master"), ("connected_slaves", "0")]
         replication += [("cluster", document.cluster), ("node", document.node), ("datacenter", document.datacenter)]
@@ -48,26 +71,37 @@ final class StatusSource: NodeDescriber {
     }
 
     /// What `/metrics` and the page need besides the status.
-    func report() -> NodeReport? {
-        gateway.map { NodeReport(status: document(), loads: cluster.shards.indices.map(shards.load), gateway: $0.report) }
+    func report(of gateway: Gateway, completion: @escaping (NodeReport) -> Void) {
+        gather { document, loads in gateway.report { completion(NodeReport(status: document, loads: loads, gateway: $0)) } }
     }
 
-    private func document() -> StatusDocument {
+    private func gather(completion: @escaping (StatusDocument, [ShardLoad]) -> Void) {
+        shards.gather {
+            LoopState($0)
+        } completion: { [self] loops in
+            let first = loops[LoopPlacement.first]
+            guard let counters = first.transport else { return invariant(false, "the first loop has the transport") }
+            let states = loops.flatMap(\.shards).sorted { $0.ordinal < $1.ordinal }
+            completion(document(states, first.peers, counters), states.map(\.load))
+        }
+    }
+
+    private func document(_ states: [ShardState], _ peers: [PeerStatus], _ counters: TransportCounters) -> StatusDocument {
         let sizes = disk.sizes.replicas
         return StatusDocument(
             version: Version.text, supportedFeatureLevel: FeatureLevel.newest.rawValue, cluster: cluster.name, node: node.name,
             datacenter: node.datacenter, processID: getpid(),
-            uptimeSeconds: Int64((WallClock.microseconds() &- startedAt) / 1_000_000), clients: gateway?.connectedClients ?? 0,
+            uptimeSeconds: Int64((WallClock.microseconds() &- startedAt) / 1_000_000), clients: shards.gateway?.connectedClients ?? 0,
             nodes: cluster.nodes.map {
                 .init(name: $0.name, datacenter: $0.datacenter, peer: $0.peer.description, client: $0.client.description)
             },
             shards: cluster.shards.enumerated().map { ordinal, shard in
-                var view = shards.server(ordinal).map { status(shard, $0.report) } ?? status(shard, leader: shards.remote(ordinal)?.leader)
+                var view = states[ordinal].report.map { status(shard, $0) } ?? status(shard, leader: states[ordinal].remoteLeader)
                 view.nodes = cluster.nodes(of: shard).map(name)
                 view.fileBytes = sizes.indices.contains(ordinal) ? sizes[ordinal].total : nil
                 return view
-            }, peers: transport.status().map(status),
-            transport: StatusDocument.Transport(transport.counters))
+            }, peers: peers.map(status),
+            transport: StatusDocument.Transport(counters))
     }
 
     private func status(_ shard: ShardDescription, _ report: ShardReport) -> StatusDocument.Shard {

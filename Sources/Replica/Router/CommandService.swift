@@ -17,9 +17,9 @@ package protocol CommandService: AnyObject {
     /// Whether the shards have to say which keys change.
     func reportChanges(_ isWanted: Bool)
     /// A JSON document that describes the node, its replicas and its peers, as the node sees them.
-    func statusJSON() -> String
+    func statusJSON(completion: @escaping (String) -> Void)
     /// The fields of `INFO` as name and value, in order, by section.
-    func info() -> [(section: String, fields: [(String, String)])]
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
 }
 
 package enum ServiceRequest: Hashable, Sendable {

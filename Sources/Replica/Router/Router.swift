@@ -25,19 +25,19 @@ package struct RouterClock {
 
 /// Describes the node for `DECREE STATUS` and `INFO`. The router itself knows only its shards.
 package protocol NodeDescriber: AnyObject {
-    func statusJSON() -> String
-    func info() -> [(section: String, fields: [(String, String)])]
+    func statusJSON(completion: @escaping (String) -> Void)
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
 }
 
 /// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, the router splits the
 /// command where each part may stand alone (MGET, EXISTS, DEL), and refuses it otherwise (MSET). Confined to one thread, which is that of
-/// its shards.
+/// its executors.
 package final class Router: CommandService {
     let cluster: ClusterDescription
     /// In the order of `cluster.shards`. Some get their keys from another one.
     private(set) var shards: [any CommandExecutor]
     /// The same, each by itself.
-    private var plainShards: [any CommandExecutor]
+    package private(set) var plainShards: [any CommandExecutor]
     /// Nil where a node's replicas stay as they are.
     package weak var host: (any NodeHost)?
     private var reportsChanges = false
@@ -109,14 +109,17 @@ package final class Router: CommandService {
     package var shardCount: Int { shards.count }
     package let replicasOfEachWrite: Int
 
-    package func statusJSON() -> String { describer.statusJSON() }
+    package func statusJSON(completion: @escaping (String) -> Void) { describer.statusJSON(completion: completion) }
 
     package func reportChanges(_ isWanted: Bool) {
+        guard isWanted != reportsChanges else { return }
         reportsChanges = isWanted
         for shard in shards { shard.reportChanges(isWanted) }
     }
 
-    package func info() -> [(section: String, fields: [(String, String)])] { describer.info() }
+    package func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
+        describer.info(completion: completion)
+    }
 
     private func route(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) -> Int? {
         switch command.keys {

@@ -154,6 +154,6 @@ final class NodeLife {
 }
 
 private final class NoDescription: NodeDescriber {
-    func statusJSON() -> String { "{}" }
-    func info() -> [(section: String, fields: [(String, String)])] { [] }
+    func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
 }

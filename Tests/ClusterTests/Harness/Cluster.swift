@@ -95,7 +95,10 @@ final class Cluster: Sendable {
 
     func command(_ node: Node, data: String? = nil) -> [String] {
         let options = ["--config", configuration, "--node", node.name, "--data", data ?? self.data(of: node)]
-        return node.prefix + [programs.withLock { $0[node.name] } ?? DecreeExecutable.path, "serve"] + options
+        if let released = programs.withLock({ $0[node.name] }) { return node.prefix + [released, "serve"] + options }
+        // Every test runs nodes with two, three and one event loop, whatever the machine.
+        let loopCount = ((nodes.firstIndex(of: node) ?? 0) + 1) % 3 + 1
+        return node.prefix + [DecreeExecutable.path, "serve", "--event-loops", "\(loopCount)"] + options
     }
 
     /// Selects the program for the node's next starts. Nil selects the one that was built together with these tests.

@@ -31,13 +31,21 @@ struct RESPClient: ~Copyable {
     }
 
     mutating func ask(_ words: [String]) throws(Failure) -> RESPValue {
-        let request = RESPValue.request(words)
+        try send([words])
+        return try reply()
+    }
+
+    func send(_ commands: [[String]]) throws(Failure) {
+        let request = commands.flatMap { RESPValue.request($0) }
         var sent = 0
         while sent < request.count {
-            let count = request.withUnsafeBytes { send(descriptor, $0.baseAddress! + sent, $0.count - sent, Int32(MSG_NOSIGNAL)) }
+            let count = request.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress! + sent, $0.count - sent, Int32(MSG_NOSIGNAL)) }
             guard count > 0 else { throw .lost("sending: \(String(cString: strerror(errno)))") }
             sent += count
         }
+    }
+
+    mutating func reply() throws(Failure) -> RESPValue {
         while true {
             do {
                 if let reply = try reader.next() { return reply }

@@ -1,21 +1,25 @@
+import Synchronization
+
 /// Counts the bytes that are held for all clients of a node together, and limits their sum. So one client may need much while the others
 /// need little.
 ///
 /// The first half of the limit is for whoever comes first. The second half is only for clients that hold no more than an equal share of a
 /// half. So the largest holders wait, and nobody waits for them. At the limit, only clients that hold next to nothing continue.
-struct SharedBound {
+final class SharedBound: Sendable {
     /// An amount up to this is not counted, and never makes a client wait. The buffers of an idle client may keep as much.
     static let uncountedBytes = 16 << 10
 
     let bytesMax: Int
-    private(set) var bytes = 0
+    private let sum = Atomic(0)
 
     init(_ bytesMax: Int) { self.bytesMax = bytesMax }
+
+    var bytes: Int { sum.load(ordering: .relaxed) }
 
     /// Whether a client that holds `own` bytes, which are counted already, may hold more.
     func allowsMore(than own: Int, clients: Int) -> Bool {
         if own <= Self.uncountedBytes { return true }
-        return switch stage {
+        return switch stage(at: bytes) {
         case .free: true
         case .scarce: own <= bytesMax / 2 / max(clients, 1)
         case .reached: false
@@ -23,15 +27,15 @@ struct SharedBound {
     }
 
     /// Updates a client's part. True if some clients that had to wait may continue.
-    mutating func count(_ own: Int, insteadOf earlier: Int) -> Bool {
-        let before = stage
-        bytes += own - earlier
-        return stage.rawValue < before.rawValue
+    func count(_ own: Int, insteadOf earlier: Int) -> Bool {
+        guard own != earlier else { return false }
+        let (before, after) = sum.add(own - earlier, ordering: .relaxed)
+        return stage(at: after).rawValue < stage(at: before).rawValue
     }
 
     private enum Stage: Int { case free, scarce, reached }
 
-    private var stage: Stage { bytes < bytesMax / 2 ? .free : bytes < bytesMax ? .scarce : .reached }
+    private func stage(at bytes: Int) -> Stage { bytes < bytesMax / 2 ? .free : bytes < bytesMax ? .scarce : .reached }
 }
 
 /// What one client takes up of the shared limits, in bytes.

@@ -1,0 +1,82 @@
+import KeyValue
+
+/// What clients are sent without having asked for it just now.
+enum Push {
+    /// For those of the clients that are on the loop which takes it.
+    case message(Reply, to: Set<UInt64>)
+    /// Nil means all keys.
+    case invalidation([[UInt8]]?, to: UInt64, isRedirected: Bool)
+    case brokenRedirect(UInt64, to: UInt64)
+}
+
+/// A node's clients: on which event loop each one is, what it listens to, and what it has yet to be sent. One lock guards all of it, so all
+/// clients get messages in the same order, and a message reaches exactly those that `PUBLISH` has counted.
+struct ClientDirectory {
+    var subscriptions = Subscriptions()
+    var tracking = Tracking()
+    /// The clients that are shown every command.
+    var monitors: Set<UInt64> = []
+    private var loops: [UInt64: Int] = [:]
+    private var lastID: UInt64 = 0
+    /// For each loop, with the size of those that it has not been told of.
+    private var queues: [(pushes: [Push], newBytes: Int)]
+
+    init(loopCount: Int) { queues = Array(repeating: ([], 0), count: loopCount) }
+
+    func contains(_ client: UInt64) -> Bool { loops[client] != nil }
+
+    /// Returns the new client's id. Nil if there are `countMax` clients already.
+    mutating func add(on loop: Int, countMax: Int) -> UInt64? {
+        guard loops.count < countMax else { return nil }
+        lastID += 1
+        loops[lastID] = loop
+        return lastID
+    }
+
+    mutating func remove(_ client: UInt64) { loops[client] = nil }
+
+    /// Returns how many get it.
+    mutating func publish(_ publication: Publication) -> Int {
+        var count = 0
+        for delivery in subscriptions.deliveries(of: publication) {
+            count += delivery.clients.count
+            send(.push(delivery.message.map { .bulk($0) }), to: delivery.clients)
+        }
+        return count
+    }
+
+    mutating func send(_ message: Reply, to clients: Set<UInt64>) {
+        // Among many clients, nearly every loop has one. To find out would keep the lock for long.
+        for loop in 0..<queues.count where clients.count >= queues.count || clients.contains(where: { loops[$0] == loop }) {
+            enqueue(.message(message, to: clients), byteCount: message.byteCount, on: loop)
+        }
+    }
+
+    /// Tells all who track these keys.
+    mutating func invalidate(_ keys: [[UInt8]]) {
+        for (client, keys) in tracking.changed(keys) { invalidate(keys, for: client) }
+    }
+
+    /// Tells a client, or the one that it has named, to forget these keys; nil means all.
+    mutating func invalidate(_ keys: [[UInt8]]?, for client: UInt64) {
+        guard let mode = tracking.modes[client], let own = loops[client] else { return }
+        let target = mode.redirect ?? client
+        guard let loop = loops[target] else { return enqueue(.brokenRedirect(target, to: client), byteCount: 0, on: own) }
+        let byteCount = keys?.reduce(0) { $0 + $1.count } ?? 0
+        enqueue(.invalidation(keys, to: target, isRedirected: mode.redirect != nil), byteCount: byteCount, on: loop)
+    }
+
+    /// Puts a loop's pushes into the empty array `pushes`, and calls `tell` for each other loop that has new ones.
+    mutating func takePushes(of own: Int, into pushes: inout [Push], tell: (_ loop: Int, _ byteCount: Int) -> Void) {
+        swap(&queues[own].pushes, &pushes)
+        for loop in 0..<queues.count where queues[loop].newBytes > 0 {
+            if loop != own { tell(loop, queues[loop].newBytes) }
+            queues[loop].newBytes = 0
+        }
+    }
+
+    private mutating func enqueue(_ push: Push, byteCount: Int, on loop: Int) {
+        queues[loop].pushes.append(push)
+        queues[loop].newBytes += MemoryLayout<Push>.stride + byteCount
+    }
+}

@@ -1,0 +1,52 @@
+import KeyValue
+import Loops
+import NIOCore
+import Synchronization
+
+extension Gateway {
+    private static let invalidationChannel = Array("__redis__:invalidate".utf8)
+
+    /// Changes the directory. Then this loop's clients get everything that was meant for them up to that change.
+    func withClients<Value: Sendable>(_ change: (inout ClientDirectory) -> Value) -> Value {
+        var pushes: [Push] = []
+        swap(&pushes, &sparePushes)
+        let value = shared.clients.withLock { clients in
+            let value = change(&clients)
+            clients.takePushes(of: loop.index, into: &pushes) { other, byteCount in on(other, byteCount: byteCount) { $0.sendPushes() } }
+            return value
+        }
+        for push in pushes { send(push) }
+        pushes.removeAll(keepingCapacity: true)
+        sparePushes = pushes
+        return value
+    }
+
+    func sendPushes() { withClients { _ in } }
+
+    private func send(_ push: Push) {
+        switch push {
+        case .message(let message, let clients): send(message, to: clients)
+        case .invalidation(let keys, let id, let isRedirected):
+            guard let handler = connection(id), let client = handler.client else { return }
+            let forgotten = keys.map { Reply.array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null
+            if client.version == .resp3 {
+                handler.push(.push([.text("invalidate"), forgotten]))
+            } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
+                handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), forgotten]))
+            }
+        case .brokenRedirect(let target, let id):
+            guard let handler = connection(id), handler.client?.version == .resp3 else { return }
+            handler.push(.push([.text("tracking-redir-broken"), .integer(Int64(target))]))
+        }
+    }
+
+    private func send(_ message: Reply, to clients: Set<UInt64>) {
+        // Written once for all clients that speak the same version.
+        var written: [ProtocolVersion: ByteBuffer] = [:]
+        for id in clients {
+            guard let handler = connection(id), let version = handler.client?.version else { continue }
+            if written[version] == nil { written[version, default: ByteBuffer()].write(message, as: version) }
+            if let bytes = written[version] { handler.push(bytes) }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+import Glibc
+package import NIOCore
+import NIOPosix
+
+extension Loop {
+    /// Lets other loops wake this one through a pipe. An event loop reads its sockets only when it has no task left, so tasks from many busy
+    /// loops could keep it from its peers and clients. A pipe takes turns with the sockets.
+    package func openPipe() -> EventLoopFuture<Void> {
+        guard all.count > 1 else { return eventLoop.makeSucceededVoidFuture() }
+        var ends: [Int32] = [-1, -1]
+        guard pipe(&ends) == 0 else { return eventLoop.makeFailedFuture(IOError(errnoCode: errno, reason: "pipe")) }
+        let pipe = Pipe(reading: ends[0], writing: ends[1])
+        let input = fcntl(ends[0], F_DUPFD_CLOEXEC, 0)
+        guard input >= 0 else { return eventLoop.makeFailedFuture(IOError(errnoCode: errno, reason: "pipe")) }
+        open { pipe.writeByte() }
+        let this = NIOLoopBound(self, eventLoop: eventLoop)
+        return NIOPipeBootstrap(group: eventLoop)
+            .channelOption(.maxMessagesPerRead, value: 1)
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(WakeHandler(this.value)) }
+            }
+            .takingOwnershipOfDescriptor(input: input).map { _ in }
+    }
+}
+
+/// Keeps both ends open for as long as somebody may write, also after the reading loop has ended.
+private final class Pipe: Sendable {
+    private let reading: Int32
+    private let writing: Int32
+
+    init(reading: Int32, writing: Int32) {
+        self.reading = reading
+        self.writing = writing
+        for end in [reading, writing] { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+    }
+
+    deinit {
+        close(reading)
+        close(writing)
+    }
+
+    /// Never waits: the pipe holds one byte at most.
+    func writeByte() {
+        var byte: UInt8 = 0
+        _ = write(writing, &byte, 1)
+    }
+}
+
+private final class WakeHandler: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    private let loop: Loop
+
+    init(_ loop: Loop) { self.loop = loop }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { loop.woke() }
+}

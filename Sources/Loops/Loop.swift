@@ -1,0 +1,77 @@
+package import NIOCore
+import Synchronization
+
+/// One event loop of a set: posts work to the others, and does what they have posted. Confined to that loop.
+///
+/// Work is in the other loop's inbox at once, but that loop is woken only at the end of this one's turn. So it takes a whole batch.
+package final class Loop {
+    package let all: LoopSet
+    package let index: Int
+    package let eventLoop: any EventLoop
+    private let inbox: Inbox
+    /// The loops that have got work since they were last woken.
+    private var receivers: [Int] = []
+    /// The batch that is being worked on. It changes places with the inbox's array, so neither has to grow again.
+    private var batch: [@Sendable () -> Void] = []
+
+    /// What a piece of work counts without its payload.
+    private static let workBytes = 256
+
+    package init(_ index: Int, of all: LoopSet) {
+        self.all = all
+        self.index = index
+        eventLoop = all.eventLoops[index]
+        inbox = all.inboxes[index]
+    }
+
+    /// Other threads call `wake`, which has to bring about a call of `woke` on this loop.
+    package func open(wake: @escaping @Sendable () -> Void) {
+        inbox.state.withLock { $0.wake = wake }
+        inbox.wakeIfNeeded()
+    }
+
+    /// `byteCount` is for payloads that nothing else bounds.
+    package func post(to other: Int, byteCount: Int = 0, _ work: @escaping @Sendable () -> Void) {
+        let (all, inbox) = (all, all.inboxes[other])
+        inbox.state.withLock { state in
+            state.work.append(work)
+            let (before, after) = inbox.byteCount.add(Self.workBytes + byteCount, ordering: .releasing)
+            if before <= all.behindBytes, after > all.behindBytes { all.behindCount.add(1, ordering: .relaxed) }
+        }
+        guard !receivers.contains(other) else { return }
+        if receivers.isEmpty { eventLoop.assumeIsolated().execute { self.wakeReceivers() } }
+        receivers.append(other)
+    }
+
+    /// Happens by itself at the end of the turn.
+    package func wakeReceivers() {
+        while let other = receivers.popLast() { all.inboxes[other].wakeIfNeeded() }
+    }
+
+    package func woke() {
+        inbox.state.withLock { $0.isWaking = false }
+        takePosted()
+    }
+
+    /// Has to be called before input from outside is looked at. Its sender may have had a reply from another loop, and relies on what that
+    /// loop has posted before the reply.
+    package func takePosted() {
+        guard inbox.byteCount.load(ordering: .acquiring) > 0, batch.isEmpty else { return }
+        var taken = batch
+        batch = []
+        inbox.state.withLock { [all, inbox] state in
+            swap(&state.work, &taken)
+            if inbox.byteCount.exchange(0, ordering: .relaxed) > all.behindBytes { all.behindCount.subtract(1, ordering: .relaxed) }
+        }
+        swap(&batch, &taken)
+        for work in batch { work() }
+        batch.removeAll(keepingCapacity: true)
+    }
+}
+
+extension LoopSet {
+    /// To be called once all loops have ended. Work that is left may refer to this set, and would keep it for ever.
+    package func discardPosted() {
+        for inbox in inboxes { inbox.state.withLock { $0 = Inbox.State() } }
+    }
+}

@@ -1,0 +1,49 @@
+package import NIOCore
+import Synchronization
+
+/// The event loops of a node, each with an inbox for work from the others (docs/adr/0015-event-loops-share-inboxes.md).
+package final class LoopSet: Sendable {
+    package let eventLoops: [any EventLoop]
+    let inboxes: [Inbox]
+    /// How many inboxes hold more than `behindBytes`.
+    let behindCount = Atomic(0)
+    let behindBytes: Int
+
+    /// A loop is behind once its inbox holds more than `behindBytes`, and full at eight times as much.
+    package init(_ eventLoops: [any EventLoop], behindBytes: Int = 8 << 20) {
+        self.eventLoops = eventLoops
+        self.behindBytes = behindBytes
+        inboxes = eventLoops.map { _ in Inbox() }
+    }
+
+    package var count: Int { eventLoops.count }
+
+    /// Nobody should take requests of clients now.
+    package var isAnyBehind: Bool { behindCount.load(ordering: .relaxed) > 0 }
+
+    /// Whatever may be lost should be dropped instead of posted.
+    package func isFull(_ index: Int) -> Bool { inboxes[index].byteCount.load(ordering: .relaxed) > 8 * behindBytes }
+}
+
+/// One queue for all senders, so that work never overtakes what has caused it.
+final class Inbox: Sendable {
+    struct State {
+        var work: [@Sendable () -> Void] = []
+        var wake: (@Sendable () -> Void)?
+        /// `wake` has been called, and the loop has not woken since.
+        var isWaking = false
+    }
+
+    let state = Mutex(State())
+    /// Changes only under the lock. It is 0 exactly if there is no work.
+    let byteCount = Atomic(0)
+
+    func wakeIfNeeded() {
+        let wake: (@Sendable () -> Void)? = state.withLock { state in
+            guard !state.work.isEmpty, !state.isWaking, let wake = state.wake else { return nil }
+            state.isWaking = true
+            return wake
+        }
+        wake?()
+    }
+}

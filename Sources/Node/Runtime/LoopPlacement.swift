@@ -1,0 +1,37 @@
+import Foundation
+import NIOCore
+package import Paxos
+package import Sharding
+
+/// How many event loops a node has, and which of them owns each shard.
+package struct LoopPlacement: Sendable {
+    static let countRange = 1...64
+    /// This loop also runs the transport, and accepts clients.
+    static let first = 0
+
+    let count: Int
+    /// By the shards' places in the cluster file.
+    package let owners: [Int]
+
+    /// Deals out the shards that the node ought to lead, then its other replicas, then the rest. In the file's order, one loop would get all
+    /// leaders wherever there are as many loops as nodes.
+    package init(count: Int, _ cluster: ClusterDescription, node: NodeID) {
+        let ranks = cluster.shards.map { $0.preferredLeader == node ? 0 : cluster.nodes(of: $0).contains(node) ? 1 : 2 }
+        var owners = ranks.map { _ in 0 }
+        for (turn, ordinal) in ranks.indices.sorted(by: { (ranks[$0], $0) < (ranks[$1], $1) }).enumerated() {
+            owners[ordinal] = turn % count
+        }
+        self.count = count
+        self.owners = owners
+    }
+
+    /// Under writes, storage's threads need about as much CPU as the loops.
+    package static func defaultCount(cores: Int = usableCores) -> Int { min(max(cores / 2, 1), 16) }
+
+    /// NIO knows the limits of the control group, but not the affinity of the process.
+    package static var usableCores: Int {
+        let status = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
+        let mask = status.split(separator: "\n").first { $0.hasPrefix("Cpus_allowed:") }?.drop { $0 != ":" }
+        return min(System.coreCount, mask?.compactMap(\.hexDigitValue).reduce(0) { $0 + $1.nonzeroBitCount } ?? .max)
+    }
+}

@@ -1,0 +1,60 @@
+import KeyValue
+import Loops
+import NIOCore
+import Paxos
+import Replica
+import Transport
+
+/// Stands in a router for a shard that another event loop owns. Commands reach the shard in their order.
+final class ShardOnOtherLoop: CommandExecutor {
+    private let ordinal: Int
+    private let owner: Int
+    private unowned let shards: NodeShards
+
+    init(_ ordinal: Int, from shards: NodeShards) {
+        self.ordinal = ordinal
+        self.shards = shards
+        owner = shards.owners[ordinal]
+    }
+
+    /// Does what `ask` does, with fewer closures: most commands of a node come this way.
+    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        let loop = shards.loop
+        let caller = NIOLoopBound(Caller(completion: completion), eventLoop: loop.eventLoop)
+        loop.post(to: owner) { [members = shards.members, origin = loop.index, owner, ordinal] in
+            let there = members[owner]
+            there.router?.plainShards[ordinal].execute(command, isLocal: isLocal) { [loop = there.loop] reply in
+                loop.post(to: origin) { caller.value.completion(reply) }
+            }
+        }
+    }
+
+    /// A closure that is a generic argument by itself would be wrapped in another one.
+    private struct Caller {
+        let completion: (ServiceReply) -> Void
+    }
+
+    /// The gateway of the owner's loop asks for that.
+    func reportChanges(_ isWanted: Bool) {}
+
+    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+        shards.ask(owner, { [ordinal] in $0.router?.plainShards[ordinal].administer(task, completion: $1) }, completion: completion)
+    }
+}
+
+/// The network for the shards of a loop that does not run the transport. Like the network, it loses messages when it is full.
+final class TransportOnOtherLoop: NetworkPort {
+    private unowned let shards: NodeShards
+
+    init(from shards: NodeShards) { self.shards = shards }
+
+    func send(_ envelope: Envelope, shard: ShardID) {
+        shards.pass(to: LoopPlacement.first) { $0.transport?.send(envelope, shard: shard) }
+    }
+
+    func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) {
+        shards.pass(to: LoopPlacement.first) { $0.transport?.send(message, to: node, shard: shard) }
+    }
+
+    func flush() { shards.loop.wakeReceivers() }
+}
