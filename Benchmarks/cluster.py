@@ -90,19 +90,21 @@ def free_ports(count):
 class Cluster:
     """Removed at the end, unless something failed: then its path is in the message.
 
-    `shards` and `settings` are lines of the cluster file."""
+    `shards` and `settings` are lines of the cluster file. `options` are further arguments of `decree serve`."""
 
-    def __init__(self, executable, shards=TWO_SHARDS, settings="", name="bench"):
+    def __init__(self, executable, shards=TWO_SHARDS, settings="", name="bench", nodes=NODES, options=()):
+        self.nodes = nodes
+        self.options = options
         self.executable = os.path.abspath(executable)
         self.directory = tempfile.mkdtemp(prefix="decree-bench-")
         ports = free_ports(9)
-        self.clients = dict(zip(NODES, ports))
+        self.clients = dict(zip(nodes, ports))
         self.processes = {}
         self.keeps = False
         self.config = os.path.join(self.directory, "cluster.yaml")
         self.ready_keys = ("a:ready", "b:ready") if "b*" in shards else ("a:ready",)
         lines = [f"cluster: {name}", "nodes:"]
-        for index, node in enumerate(NODES):
+        for index, node in enumerate(nodes):
             lines.append(
                 f"  {node}: {{ datacenter: Datacenter{index + 1}, peer: 127.0.0.1:{ports[3 + index]}, "
                 f"client: 127.0.0.1:{ports[index]}, http: 127.0.0.1:{ports[6 + index]} }}"
@@ -113,9 +115,9 @@ class Cluster:
 
     def __enter__(self):
         try:
-            for node in NODES:
+            for node in self.nodes:
                 self.start(node)
-            self.wait_until_writable()
+            self.wait_until_writable(nodes=self.nodes)
         except BaseException:
             self.close(keep=True)
             raise
@@ -151,7 +153,7 @@ class Cluster:
 
     def start(self, node):
         with open(self.log(node), "ab") as log:
-            command = [self.executable, "serve", "--config", self.config, "--node", node, "--data", self.data(node)]
+            command = [self.executable, "serve", "--config", self.config, "--node", node, "--data", self.data(node), *self.options]
             self.processes[node] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def kill(self, *nodes):
@@ -208,7 +210,7 @@ class Cluster:
 
     def leader(self, name="shard1"):
         """The node that says so of itself."""
-        for node in NODES:
+        for node in self.nodes:
             try:
                 if self.is_running(node) and self.shard(node, name)["role"] == "leader":
                     return node
