@@ -76,8 +76,9 @@ def totals(cluster):
     connection.close()
     process = f"/proc/{cluster.processes[NODE].pid}"
     threads = sorted(name_and_seconds(path) for path in glob.glob(process + "/task/*"))
-    # The HTTP port's loop belongs to a later group.
-    loops = [seconds for name, seconds in threads if name.startswith("NIO-ELT-0-")]
+    # NIO's threads are named NIO-ELT-group-#number. The HTTP port's loop belongs to a later group.
+    group = next(name for name, _ in threads if name.startswith("NIO-ELT")).split("#")[0]
+    loops = [seconds for name, seconds in threads if name.startswith(group)]
     times = os.times()
     return [commands, times.children_user + times.children_system, name_and_seconds(process)[1], *loops]
 
