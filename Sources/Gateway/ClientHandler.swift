@@ -259,6 +259,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if gateway.hasMonitors, interpreter.client.lastCommand?.flags.contains(.admin) == false {
             gateway.show(arguments, of: interpreter.client)
         }
+        if case .reply(.error(let text)) = action { gateway.clock.countError(text.utf8, command: interpreter.client.lastCommand?.ordinal) }
         if action.isAnswered {
             takenAt = gateway.clock.answeredAtOnce(arguments, since: takenAt, interpreter.client)
         } else if gateway.clock.slowLog.thresholdMicroseconds != nil {
@@ -348,18 +349,22 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
         guard !slot.isSilent else { return }
+        let start = output.newest.writerIndex
         switch answer {
         case .service(let reply): output.newest.write(reply, in: slot.form, as: slot.version)
         case .reply(let reply): output.newest.write(reply, as: slot.version)
         case .transaction(let outcomes, let replies): output.newest.write(replies, outcomes, as: slot.version)
         case .waiting: invariant(false, "a reply that is taken from the ring is there")
         }
+        if let command = slot.command, output.newest.getInteger(at: start) == UInt8(ascii: "-") {
+            gateway.clock.countError(output.newest.readableBytesView[(start + 1)...], command: command.ordinal)
+        }
         output.cut()
     }
 
     func answer(_ reply: Reply, _ version: ProtocolVersion) {
-        // In RESP3 a push is no reply.
-        let isPush = if case .push = reply, version == .resp3 { true } else { false }
+        // A push is no reply.
+        let isPush = if case .push = reply { true } else { false }
         if isSilent, !isPush { return }
         if ring.isEmpty {
             output.newest.write(reply, as: version)

@@ -46,10 +46,10 @@ extension Gateway {
         let isWhole = !sections.isDisjoint(with: ["all", "everything"])
         let isUsual = isWhole || sections.isEmpty || sections.contains("default")
         func isWanted(_ section: String, isUsual: Bool) -> Bool { isUsual || sections.contains(section.lowercased()) }
-        var all = (ownSections(loops) + ofService).filter { isWanted($0.section, isUsual: isUsual) }
-        if isWanted("Commandstats", isUsual: isWhole) {
-            all.append(("Commandstats", loops.reduce(into: CommandTotals()) { $0.add($1.totals) }.fields))
-        }
+        let totals = loops.reduce(into: CommandTotals()) { $0.add($1.totals) }
+        let errors: Sections = [("Stats", [("total_error_replies", String(totals.errorCount))]), ("Errorstats", totals.errorFields)]
+        var all = (ownSections(loops) + errors + ofService).filter { isWanted($0.section, isUsual: isUsual) }
+        if isWanted("Commandstats", isUsual: isWhole) { all.append(("Commandstats", totals.fields)) }
         var (text, written) = ("", Set<String>())
         for (section, _) in all where written.insert(section).inserted {
             text += "\(text.isEmpty ? "" : "\r\n")# \(section)\r\n"

@@ -18,6 +18,16 @@ struct ObservationTests {
         #expect(try monitor.received().isEmpty)
     }
 
+    @Test func errorsAreCounted() throws {
+        let client = try TestClient()
+        _ = try client.ask("SET", "a", "text")
+        _ = try client.ask("LPUSH", "a", "1")
+        _ = try client.ask("NOTHING")
+        let info = try client.ask("INFO", "all")
+        #expect(info.contains("# Errorstats\r\nerrorstat_ERR:count=1\r\nerrorstat_WRONGTYPE:count=1\r\n"))
+        #expect(info.contains("total_error_replies:2\r\n") && info.contains("rejected_calls=0,failed_calls=1\r\n"))
+    }
+
     @Test func commandsAndKeysAreCounted() throws {
         let client = try TestClient()
         _ = try client.ask("SET", "a", "1")

@@ -5,6 +5,7 @@ import NIOPosix
 import Paxos
 import Replica
 import Sharding
+import Synchronization
 import Testing
 
 private let mathLibrary = """
@@ -207,7 +208,8 @@ struct ScriptShard {
 
     @Test func aScriptCanDoNoMoreThanItsUser() throws {
         let shard = try ScriptShard()
-        shard.engine.use(try Users(text: "user a on nopass ~a +@all -del"))
+        let denied = Mutex<[String]>([])
+        shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { denial in denied.withLock { $0.append(denial.user) } }
         func reply(_ script: String, by user: String) throws -> String {
             let requests = [["EVAL", "return redis.pcall(\(script))", "0"].map { Array($0.utf8) }]
             return try shard.reply(try shard.run(Procedure(requests: requests, keys: [], user: Array(user.utf8))))
@@ -215,6 +217,7 @@ struct ScriptShard {
         #expect(try reply("'GET', 'a'", by: "a") == "$1\r\n5\r\n")
         #expect(try reply("'GET', 'text'", by: "a") == "-NOPERM No permissions to access a key\r\n")
         #expect(try reply("'DEL', 'a'", by: "a") == "-NOPERM User a has no permissions to run the 'del' command\r\n")
+        #expect(denied.withLock { $0 } == ["a", "a"])
         #expect(try reply("'GET', 'a'", by: "b") == "-NOPERM User b has no permissions to run the 'get' command\r\n")
     }
 

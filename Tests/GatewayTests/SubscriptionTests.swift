@@ -125,7 +125,7 @@ import Testing
         #expect(try client.ask("SET", "a", "1") == "")
         #expect(try client.ask("GET", "a") == "$1\r\n1\r\n")
         #expect(try client.ask("CLIENT", "REPLY", "OFF") == "")
-        _ = try client.ask("SUBSCRIBE", "a")
+        #expect(try client.ask("SUBSCRIBE", "a") == "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
         #expect(try client.ask("PING") == "")
         client.gateway.received(.published(Publication(channel: Array("a".utf8), payload: Array("x".utf8))))
         #expect(try client.received() == message("message", "a", "x"))

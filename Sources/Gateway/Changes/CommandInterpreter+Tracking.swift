@@ -44,8 +44,9 @@ extension CommandInterpreter {
         } else {
             kind = isOptIn ? .optIn : isOptOut ? .optOut : .reads
         }
-        if let before, !(isBroadcast && client.tracking?.isBroadcast ?? false), before != kind {
-            let what = isBroadcast || client.tracking?.isBroadcast ?? false ? "BCAST mode on/off" : "OPTIN/OPTOUT mode"
+        let switchesBroadcast = client.tracking.map { $0.isBroadcast != isBroadcast } ?? false
+        if switchesBroadcast || isOptIn && before == .optOut || isOptOut && before == .optIn {
+            let what = switchesBroadcast ? "BCAST mode on/off" : "OPTIN/OPTOUT mode"
             throw RequestError(
                 "ERR You can't switch \(what) before disabling tracking for this client, and then re-enabling it with a different mode.")
         }

@@ -28,6 +28,7 @@ final class ProcedureRun {
     private var isReadOnly = false
     /// What a script has selected.
     private var database = Database.first
+    private var wasDenied = false
     private let endsAt: DispatchTime
     private let killCount: Int
     /// Why the procedure has ended before it was through.
@@ -316,7 +317,11 @@ extension ProcedureRun: ScriptCaller {
     /// A script can do no more than the client that runs it. This node's users may not be up to date, so an unknown one has no rights.
     private func checkRights(of name: String, _ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
         guard let user = engine.user(named: name) else { throw Rights.Denial.command(command.name).error(for: name) }
-        if let denial = user.denial(of: command, arguments) { throw denial.error(for: name) }
+        guard let denial = user.denial(of: command, arguments) else { return }
+        // A script can catch the error and try again without end.
+        if !wasDenied { engine.denied(ScriptEngine.Denial(right: denial, user: name)) }
+        wasDenied = true
+        throw denial.error(for: name)
     }
 
     func log(level: Int, _ text: String) { engine.log("script: \(text)") }

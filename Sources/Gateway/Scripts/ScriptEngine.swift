@@ -8,6 +8,16 @@ import Synchronization
 
 /// Runs the scripts of a node, one after the other, on a thread of their own. The event loop goes on meanwhile.
 package final class ScriptEngine: Sendable {
+    /// A right that the user of a script has lacked.
+    package struct Denial: Sendable {
+        let right: Rights.Denial
+        package let user: String
+    }
+
+    private struct DenialHandler {
+        var call: @Sendable (Denial) -> Void = { _ in }
+    }
+
     let parser: CommandParser
     let shardCount: Int
     /// A script that runs for longer is ended. The client's node waits for twice as long.
@@ -18,6 +28,7 @@ package final class ScriptEngine: Sendable {
     private let queue = DispatchQueue(label: "scripts")
     private let machine: Mutex<ScriptMachine>
     private let users = Mutex(Users.everybody)
+    private let onDenial = Mutex(DenialHandler())
     private let running = Atomic(0)
     /// Counts the requests to end what is running.
     let killCount = Atomic(0)
@@ -37,7 +48,13 @@ package final class ScriptEngine: Sendable {
     /// Whether a script is running, or waits for its turn.
     var isBusy: Bool { running.load(ordering: .relaxed) > 0 }
 
-    package func use(_ users: Users) { self.users.withLock { $0 = users } }
+    /// `denied` is called on the scripts' thread.
+    package func use(_ users: Users, denied: @escaping @Sendable (Denial) -> Void) {
+        self.users.withLock { $0 = users }
+        onDenial.withLock { $0.call = denied }
+    }
+
+    func denied(_ denial: Denial) { onDenial.withLock { $0.call(denial) } }
 
     func user(named name: String) -> User? { users.withLock { $0[name] } }
 

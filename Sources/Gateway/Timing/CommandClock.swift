@@ -54,6 +54,8 @@ final class CommandClock {
         }
     }
 
+    func countError(_ text: some Swift.Collection<UInt8>, command: Int?) { totals.add(error: text, command: command) }
+
     func failed(_ failure: ServiceFailure) { times.addFailure(failure) }
 
     /// The gateway has answered a request at once. Returns the time.

@@ -1,12 +1,22 @@
-/// How often each command was answered, and how long that took: the section `Commandstats` of `INFO`.
+/// How often each command was answered, how long that took, and with which errors: the sections `Commandstats` and `Errorstats` of `INFO`.
 struct CommandTotals {
     private struct Total {
         var count: UInt64 = 0
+        /// Errors for lack of a right, and all others.
+        var rejected: UInt64 = 0
+        var failed: UInt64 = 0
         var nanoseconds: Int64 = 0
     }
 
     /// By the commands' ordinals.
     private var totals: [Total] = []
+    /// By their first words.
+    private var errors: [String: UInt64] = [:]
+    private(set) var errorCount: UInt64 = 0
+
+    /// Scripts can make up any number of first words.
+    private static let errorCodesMax = 128
+    private static let rejections = ["NOAUTH", "NOPERM"]
 
     mutating func add(nanoseconds: Int64, command: Int, count: UInt64 = 1) {
         if command >= totals.count { totals += Array(repeating: Total(), count: command + 1 - totals.count) }
@@ -14,8 +24,31 @@ struct CommandTotals {
         totals[command].nanoseconds += nanoseconds
     }
 
+    mutating func add(error text: some Swift.Collection<UInt8>, command: Int?) {
+        errorCount += 1
+        // Other bytes could end the line or the name of a field.
+        let word = text.prefix(32).prefix { $0 > UInt8(ascii: " ") && $0 < 0x7F && $0 != UInt8(ascii: ":") }
+        let code = word.isEmpty ? "ERR" : String(decoding: word, as: UTF8.self)
+        if errors.count < Self.errorCodesMax || errors[code] != nil { errors[code, default: 0] += 1 }
+        guard let command else { return }
+        add(nanoseconds: 0, command: command, count: 0)
+        if Self.rejections.contains(where: { text.starts(with: $0.utf8) }) {
+            totals[command].rejected += 1
+        } else {
+            totals[command].failed += 1
+        }
+    }
+
+    var errorFields: [(String, String)] { errors.sorted { $0.key < $1.key }.map { ("errorstat_\($0.key)", "count=\($0.value)") } }
+
     mutating func add(_ other: CommandTotals) {
-        for (command, total) in other.totals.enumerated() { add(nanoseconds: total.nanoseconds, command: command, count: total.count) }
+        for (command, total) in other.totals.enumerated() {
+            add(nanoseconds: total.nanoseconds, command: command, count: total.count)
+            totals[command].rejected += total.rejected
+            totals[command].failed += total.failed
+        }
+        errors.merge(other.errors, uniquingKeysWith: +)
+        errorCount += other.errorCount
     }
 
     /// Those that have been answered, as in Redis.
@@ -25,7 +58,8 @@ struct CommandTotals {
             let total = totals[command.ordinal]
             let microseconds = total.nanoseconds / 1000
             let average = (Double(microseconds) / Double(total.count)).text(decimals: 2)
-            return ("cmdstat_\(command.name)", "calls=\(total.count),usec=\(microseconds),usec_per_call=\(average)")
+            let errors = "rejected_calls=\(total.rejected),failed_calls=\(total.failed)"
+            return ("cmdstat_\(command.name)", "calls=\(total.count),usec=\(microseconds),usec_per_call=\(average),\(errors)")
         }
     }
 }

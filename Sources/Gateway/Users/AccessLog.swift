@@ -3,7 +3,7 @@ import NIOCore
 /// What was refused lately, for `ACL LOG`.
 struct AccessLog {
     enum Reason: String { case authentication = "auth", command, key, channel }
-    enum Context: String { case alone = "toplevel", transaction = "multi" }
+    enum Context: String { case alone = "toplevel", transaction = "multi", script = "lua" }
 
     struct Entry {
         let id: Int

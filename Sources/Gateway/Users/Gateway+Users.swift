@@ -5,7 +5,10 @@ import Synchronization
 extension Gateway {
     /// Lets these users in from now on. Who is connected goes on with the new rights, and is cut off if the user is gone or off.
     package func use(_ users: Users) {
-        scriptEngine?.use(users)
+        let note = NIOLoopBound<(ScriptEngine.Denial) -> Void>(
+            { [weak self] in self?.refused($0.right.logged.reason, $0.right.logged.object, nil, user: $0.user, in: .script) },
+            eventLoop: eventLoop)
+        scriptEngine?.use(users) { denial in note.eventLoop.execute { note.value(denial) } }
         onEveryLoop { $0.follow(users) }
     }
 
@@ -22,14 +25,15 @@ extension Gateway {
         }
     }
 
-    func refused(_ reason: AccessLog.Reason, _ object: String, _ client: ClientState, user: String? = nil, in context: AccessLog.Context) {
+    /// The client of a script is not known where the script runs.
+    func refused(_ reason: AccessLog.Reason, _ object: String, _ client: ClientState?, user: String? = nil, in context: AccessLog.Context) {
         switch reason {
         case .authentication: counters.refusedAuthentications += 1
         case .command: counters.refusedCommands += 1
         case .key: counters.refusedKeys += 1
         case .channel: counters.refusedChannels += 1
         }
-        let (name, line) = (user ?? client.user?.name ?? "default", client.line(at: eventLoop.now))
+        let (name, line) = (user ?? client?.user?.name ?? "default", client?.line(at: eventLoop.now) ?? "")
         shared.accessLog.withLock { $0.add(reason, context, object, user: name, client: line, at: eventLoop.now) }
     }
 }

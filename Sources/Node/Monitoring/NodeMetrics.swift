@@ -81,6 +81,15 @@ struct NodeMetrics {
                 .init(Double(counters.stalledConnections), ("reason", "replies_not_taken")),
                 .init(Double(counters.cutSubscribers), ("reason", "messages_not_taken")),
                 .init(Double(counters.protocolErrors), ("reason", "protocol_error")),
+                .init(Double(counters.refusedPlain), ("reason", "not_encrypted")),
+            ])
+        metrics.counter(
+            "decree_access_denied_total", "Logins and requests that were refused, by what was wrong or lacking.",
+            [
+                .init(Double(counters.refusedAuthentications), ("reason", "login")),
+                .init(Double(counters.refusedCommands), ("reason", "command")),
+                .init(Double(counters.refusedKeys), ("reason", "key")),
+                .init(Double(counters.refusedChannels), ("reason", "channel")),
             ])
         metrics.counter("decree_client_received_bytes_total", "Bytes from clients.", Double(counters.inputBytes))
         metrics.counter("decree_client_sent_bytes_total", "Bytes to clients.", Double(counters.outputBytes))
