@@ -74,7 +74,7 @@ def main():
     options = parser.parse_args()
     lines = shard_lines(options.shards)
     names = set(re.findall(r"(\w+): \{", lines))
-    many = Cluster(options.executable, lines)
+    many = Cluster(options.executable, lines, start_seconds=300)
     first = Elections(many)
     with many:
         print("first start, s:", first.seconds_until(names), flush=True)
