@@ -92,7 +92,8 @@ class Cluster:
 
     `shards` and `settings` are lines of the cluster file. `options` are further arguments of `decree serve`."""
 
-    def __init__(self, executable, shards=TWO_SHARDS, settings="", name="bench", nodes=NODES, options=()):
+    def __init__(self, executable, shards=TWO_SHARDS, settings="", name="bench", nodes=NODES, options=(), start_seconds=30):
+        self.start_seconds = start_seconds
         self.nodes = nodes
         self.options = options
         self.executable = os.path.abspath(executable)
@@ -117,7 +118,7 @@ class Cluster:
         try:
             for node in self.nodes:
                 self.start(node)
-            self.wait_until_writable(nodes=self.nodes)
+            self.wait_until_writable(self.start_seconds, nodes=self.nodes)
         except BaseException:
             self.close(keep=True)
             raise
