@@ -5,7 +5,7 @@ internal import Paxos
 /// Carries out procedures where this node leads the shard: one after the other, each on the rows as the one before has left them. So many
 /// scripts for one key take one commit together, and not one each.
 ///
-/// The effects enter the log under the session and sequence of the procedure. It says which rows the procedure has found: if another command
+/// The effects enter the log under the session and sequence of the procedure. The entry says which rows the procedure has found: if another command
 /// has changed one of them meanwhile, nothing happens, and the client's node sends the procedure again.
 final class ProcedureQueue {
     private struct CommandID: Hashable {
@@ -33,10 +33,10 @@ final class ProcedureQueue {
     private var running: Waiting?
     /// Another shard has these keys of the running procedure.
     private var movedKeys: [[UInt8]] = []
-    /// What procedures have written and the table does not have yet, and which of them has written it last.
+    /// The rows that procedures have written and the table lacks, each with its last writer.
     private var written: [[UInt8]: (row: FoundRow?, by: CommandID)] = [:]
     private var writers: [CommandID: [[UInt8]]] = [:]
-    /// Has deleted all keys, and is not applied yet. The next procedure waits for it.
+    /// The procedure that has deleted all keys, until it is applied. The next one waits for it.
     private var clearing: CommandID?
     /// Procedures that need a collection which one before them has written. Its elements can be read only once the table has them.
     private var finding: [(keys: [[UInt8]], completion: ([FoundRow?]?) -> Void)] = []
@@ -105,7 +105,7 @@ final class ProcedureQueue {
     private func finished(_ procedure: Waiting, _ result: ProcedureResult?, _ startedUnder: Ballot?) {
         running = nil
         followLeader()
-        // What names such keys is refused when it is applied, and the client's node asks the other shard.
+        // An entry with such keys is refused when it is applied, and the client's node asks the other shard.
         let refused = movedKeys.map { WatchedKey(key: $0, modifiedSlot: .max) }
         movedKeys = []
         let result =

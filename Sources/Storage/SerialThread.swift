@@ -16,7 +16,7 @@ package final class SerialThread: StorageExecutor {
         var thread: pthread_t?
     }
 
-    /// Work of one thread for thousands of files waits here.
+    /// Kept in a heap, since one thread holds the timers of thousands of files.
     private struct Delayed: Comparable {
         let deadline: DispatchTime
         /// What is due at the same moment is done in its order.
@@ -62,7 +62,7 @@ package final class SerialThread: StorageExecutor {
             let isFirst = state.delayed.min.map { deadline < $0.deadline } ?? true
             state.delayedCount += 1
             state.delayed.insert(Delayed(deadline: deadline, number: state.delayedCount, work: work))
-            // For the others the thread wakes in time.
+            // Only the earliest deadline changes how long the thread sleeps.
             guard isFirst, state.isAsleep else { return false }
             state.isAsleep = false
             return true

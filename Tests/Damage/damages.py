@@ -38,8 +38,8 @@ def main():
     options = arguments.parse_args()
     deadline = time.monotonic() + options.seconds_max
     if options.random:
-        chance = random.Random(options.seed)
-        cases = [randomly(chance.getrandbits(32), chance) for _ in range(options.random)]
+        generator = random.Random(options.seed)
+        cases = [randomly(generator.getrandbits(32), generator) for _ in range(options.random)]
     else:
         cases = [case for case in CASES if options.only in case.name]
     rows, findings = [], []

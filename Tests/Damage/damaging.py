@@ -235,21 +235,21 @@ CASES = [
 ]
 
 
-def randomly(seed, chance):
+def randomly(seed, generator):
     """One random damage to one random file of the replica: a flip of 1 to 8 bits, a truncation, or a block of zeroes."""
-    ending = chance.choice(("stopped", "killed"))
+    ending = generator.choice(("stopped", "killed"))
 
     def damage(cluster, node):
-        chance = random.Random(seed)
+        generator = random.Random(seed)
         folder = os.path.join(cluster.data(node), "shard1")
         files = sorted(file for file in glob.glob(os.path.join(folder, "**"), recursive=True)
                        if os.path.isfile(file) and os.path.getsize(file) > 0 and not file.endswith("-shm"))
-        file = chance.choice(files)
-        size, kind = os.path.getsize(file), chance.choice(("flip", "flip", "flip", "cut", "zero"))
-        place = chance.randrange(size)
+        file = generator.choice(files)
+        size, kind = os.path.getsize(file), generator.choice(("flip", "flip", "flip", "cut", "zero"))
+        place = generator.randrange(size)
         if kind == "flip":
-            for _ in range(chance.choice((1, 1, 2, 8))):
-                flip(file, chance.randrange(size), chance.randrange(8))
+            for _ in range(generator.choice((1, 1, 2, 8))):
+                flip(file, generator.randrange(size), generator.randrange(8))
         elif kind == "cut":
             os.truncate(file, place)
         else:
