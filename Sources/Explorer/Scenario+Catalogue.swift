@@ -108,10 +108,11 @@ extension Scenario {
 
     // MARK: Leases between nodes
 
-    /// n1 leads, and is quiescent together with n3. Only n2's `prepare` is on its way. The first heartbeat tells n1 that n3 is current.
-    private static let quiescent =
-        [Opening.prepare([0, 1]), .losePreVotes] + exchange + [.happens(.heartbeat, at: 0)] + exchange + [.happens(.heartbeat, at: 0)]
-        + exchange + [.budgetsRefill]
+    /// n1 leads, and is quiescent together with n3. Only n2's `prepare` is on its way. It takes three heartbeats: n3 learns what is
+    /// chosen, says that it has applied it, and takes the offer.
+    private static let quiescent: [Opening] = Array(
+        [[.prepare([0, 1]), .losePreVotes], exchange, heartbeat, heartbeat, heartbeat, [.budgetsRefill]].joined())
+    private static let heartbeat = [Opening.happens(.heartbeat, at: 0)] + exchange
     private static let exchange = [Opening.settle([0, 2]), .loseSent(by: [0, 2])]
 
     static let nodeLease = Scenario(
