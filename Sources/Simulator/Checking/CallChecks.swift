@@ -161,7 +161,7 @@ package struct CallChecks: Sendable {
         for call in locals.sorted(by: { ($0.answeredAt ?? .zero) < ($1.answeredAt ?? .zero) }) {
             guard case .value(let text)? = call.result, let answeredAt = call.answeredAt else { continue }
             let value = text.flatMap { Int64($0) } ?? 0
-            let readAt = call.isPart ? call.invokedAt : answeredAt
+            let readAt = call.isPart || call.isPassedOn ? call.invokedAt : answeredAt
             let due = acknowledged.count { $0 < readAt - bound }
             let begun = increments.count { $0.invokedAt <= answeredAt }
             let read = "staleness: local read #\(call.number) of \(key) gives \(value)"
