@@ -51,7 +51,6 @@ extension ReplicaDirectory {
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
         file.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
         // Most of these pages are not needed again, and the next replica can use their memory.
-        ledger.connection.releaseCache()
         file.connection.releaseCache()
         let ledgerStore = LedgerStore(
             ledger, nodeDirectory: nodeDirectory, medium: medium, executor: ledgerExecutor, handlers: handlers)
