@@ -10,7 +10,8 @@ struct KeySenderTests {
     private static let key = Array("m".utf8)
 
     /// Elements of a deleted collection stay in the table for a while. They belong to no key.
-    @Test func aKeyThatWasMadeAnewGetsNothingOfItsFormerElements() throws {
+    /// Where many other keys have changed too, the key is read again before its former elements are through.
+    @Test(arguments: [0, 2_000]) func aKeyThatWasMadeAnewGetsNothingOfItsFormerElements(otherKeys: Int) throws {
         let move = try Move()
         try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: (0..<40).map { Array("old \($0)".utf8) })))
         move.sender.start()
@@ -21,7 +22,8 @@ struct KeySenderTests {
         #expect(try move.source.run(.delete(keys: [Self.key])) == .integer(1), "its shard has not handed it over yet")
         #expect(try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: [Array("new".utf8)]))) == .integer(1))
         let elements = try move.source.elements(of: Self.key)
-        move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])]))
+        let keys = [Self.key] + (0..<otherKeys).map { Array("m\($0)".utf8) }
+        move.sender.changed(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
         #expect(move.run { move.sender.stage == .finished })
         #expect(try move.target.elements(of: Self.key) == elements)
     }

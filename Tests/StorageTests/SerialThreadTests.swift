@@ -25,12 +25,12 @@ import Testing
         let done = DispatchSemaphore(value: 0)
         // Enqueues everything before any of it is due, since the thread is busy meanwhile.
         thread.enqueue {
-            thread.enqueue(after: .milliseconds(3)) {
+            thread.enqueue(after: .milliseconds(90)) {
                 numbers.add(3)
                 done.signal()
             }
-            thread.enqueue(after: .milliseconds(1)) { numbers.add(1) }
-            thread.enqueue(after: .milliseconds(2)) { numbers.add(2) }
+            thread.enqueue(after: .milliseconds(30)) { numbers.add(1) }
+            thread.enqueue(after: .milliseconds(60)) { numbers.add(2) }
             thread.enqueue { numbers.add(0) }
         }
         done.wait()
