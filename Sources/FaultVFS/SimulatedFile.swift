@@ -55,7 +55,8 @@ struct SimulatedFile {
     }
 
     mutating func isSynced() -> Bool {
-        if mayHaveHoles, contents == platter { mayHaveHoles = false }
+        // A failed sync may also have lost a truncation. That takes nothing from the contents.
+        if mayHaveHoles, platter.starts(with: contents) { mayHaveHoles = false }
         if mayHaveHoles { return false }
         return pending.isEmpty || pending.allSatisfy(\.isTruncation) && platter.starts(with: contents)
     }
