@@ -85,7 +85,7 @@ package final class Gateway: LoopMember {
     package var connectedClients: Int { shared.clientCount.load(ordering: .relaxed) }
 
     /// Has to be called after a change of the options, or of who tracks keys or monitors. Each loop reads the newest state, so all end up
-    /// with the same, in whichever order they hear of two changes.
+    /// with the same, in whichever order they learn of two changes.
     func sharedStateChanged() { onEveryLoop { $0.followSharedState() } }
 
     private func followSharedState() {

@@ -84,6 +84,11 @@ extension ClusterTests {
             cluster.kill([cluster.nodes[2]])
             try apply(former + "\nstaleness: 17s\n", wait: 1, says: "would lose its majority while dc1 starts again")
             cluster.expect(try stored() == next, "the nodes would not start with the file that they have taken")
+
+            let withUsers = next + "users: |\n  user default on nopass ~* &* +@all\n"
+            try withUsers.write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
+            _ = try? RESPClient.ask(cluster.nodes[0].client, ["DECREE", "CONFIG", next])
+            cluster.expect(try stored() == withUsers, "an older file has undone a change of users")
         }
     }
 

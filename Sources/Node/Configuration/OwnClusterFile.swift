@@ -53,8 +53,9 @@ struct OwnClusterFile: Sendable {
             throw .configuration("the new cluster file does not have \(nodeName) any more: stop that node")
         }
         do throws(StorageError) { try NodeStorage.checkFits(directory, cluster) } catch { throw ExitFailure(error) }
-        // A client must not choose which files of this machine the node reads, or who gets in.
-        guard isOnDisk || cluster.hasAccess(of: self.cluster) else {
+        // A client must not choose which files of this machine the node reads, or who gets in. The file on the disk counts, since users
+        // may have been changed there after the start.
+        guard isOnDisk || (try? ClusterFile.load(path: path))?.hasAccess(of: cluster) == true else {
             throw .configuration("tls and users change only on the node's own machine: put the new file at \(path) there, and try again")
         }
         _ = try AccessFiles.read(path, cluster, node)
