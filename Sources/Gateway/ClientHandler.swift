@@ -54,7 +54,11 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// The client has sent something since its stall is watched.
     private var hasSent = false
 
-    package init(gateway: Gateway) {
+    private let isAlone: Bool
+
+    /// `isAlone`: the channel has no other handler.
+    package init(gateway: Gateway, isAlone: Bool = false) {
+        self.isAlone = isAlone
         self.gateway = gateway
         scanner = RequestScanner(limits: gateway.limits)
         flow = ClientFlow(outstandingMax: gateway.limits.outstandingMax, waitingInputBytesMax: gateway.limits.waitingInputBytesMax)
@@ -68,6 +72,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
+        if isAlone { output.direct = DirectSender(context.channel) }
     }
 
     package func channelActive(context: ChannelHandlerContext) {

@@ -7,6 +7,8 @@ final class ReplyOutput {
     var newest = ByteBuffer()
     /// What the channel last reported. Asking it would cost more than remembering.
     var isWritable = true
+    /// Nil where everything has to go through the channel.
+    var direct: DirectSender?
     private let pieceBytesMax: Int
     private var pieces = CircularBuffer<ByteBuffer>()
     private var pieceBytes = 0
@@ -70,8 +72,12 @@ final class ReplyOutput {
 
     private func send(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
         sentBytes += bytes.readableBytes
-        untakenBytes += bytes.readableBytes
-        context.writeAndFlush(NIOAny(bytes), promise: nil)
+        let directCount = direct?.send(bytes) ?? 0
+        guard directCount < bytes.readableBytes else { return }
+        var rest = bytes
+        rest.moveReaderIndex(forwardBy: directCount)
+        untakenBytes += rest.readableBytes
+        context.writeAndFlush(NIOAny(rest), promise: nil)
     }
 
     /// Asking the channel takes time, so this happens only after much has been sent.
