@@ -90,6 +90,9 @@ package final class Encryption: Sendable {
         NIOSSLServerHandler(context: material.withLock { $0.fromClients })
     }
 
+    /// Whether a connection has ended because the other side has refused this node's certificate. The library names TLS alerts only in its texts.
+    package static func isRefusal(_ error: any Error) -> Bool { "\(error)".contains("ALERT_CERTIFICATE_UNKNOWN") }
+
     /// Checks a chain of certificates against the authority. `accepts` is called on the event loop.
     private static func verify(
         _ chain: [NIOSSLCertificate], _ roots: CertificateStore, _ promise: EventLoopPromise<NIOSSLVerificationResult>,

@@ -272,6 +272,9 @@ extension PeerConnection: StreamDelegate {
 
     func streamClosed(_ stream: StreamHandler) {
         guard case .open(let current) = state, current === stream else { return }
+        if let error = stream.error, Encryption.isRefusal(error) {
+            counts.drop(.certificate, "\(peerName) refuses this node's certificate: its log says why")
+        }
         // A peer that does not encrypt yet hangs up. While the cluster changes over, the other way is tried next.
         if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain }
         isAnswering = false

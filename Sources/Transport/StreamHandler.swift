@@ -27,6 +27,8 @@ final class StreamHandler: ChannelInboundHandler {
     var sender: NodeID?
     /// Whose certificate the other side has shown. Nil where the connection is not encrypted.
     var certifiedNames: [String]?
+    /// The first error of the channel.
+    private(set) var error: (any Error)?
 
     init(delegate: any StreamDelegate, assembler: FrameAssembler) {
         self.delegate = delegate
@@ -65,5 +67,8 @@ final class StreamHandler: ChannelInboundHandler {
     }
 
     /// The socket is closed or closing. `channelInactive` reports it.
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if self.error == nil { self.error = error }
+        context.close(promise: nil)
+    }
 }

@@ -120,6 +120,15 @@ private final class Certificates: Sendable {
         try await expectRefusal(.certificate, "has expired, on ", try expired.encryption(of: "node1"), try expired.encryption(of: "node2"))
     }
 
+    /// It knows the cluster's authority, so it has nothing to refuse itself.
+    @Test func aNodeIsToldThatItsCertificateIsRefused() async throws {
+        let (certificates, others) = (try Certificates(), try Certificates())
+        let authorities = try [others, certificates].map { try String(contentsOfFile: $0.folder + "/authority.pem", encoding: .utf8) }
+        try authorities.joined(separator: "\n").write(toFile: others.folder + "/authority.pem", atomically: false, encoding: .utf8)
+        let (first, second) = (try others.encryption(of: "node1"), try certificates.encryption(of: "node2"))
+        try await expectRefusal(.certificate, "node2 refuses this node's certificate", first, second)
+    }
+
     /// Node 3's certificate does not make its owner node 2.
     @Test func aNodeCanNotTakeAnothersPlace() async throws {
         let certificates = try Certificates()
