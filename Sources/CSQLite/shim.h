@@ -1,3 +1,5 @@
+// For malloc_trim, which Swift's Glibc lacks.
+#include <malloc.h>
 #include <sqlite3.h>
 
 // Swift does not import C functions with variable arguments: those that are needed, with their arguments fixed.

@@ -75,6 +75,11 @@ package struct Connection: ~Copyable {
     /// Frees the cached pages that nothing uses at the moment.
     package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
 
+    /// The write-ahead log and its index stay when this connection closes, even if it is the last one.
+    package borrowing func keepLogAtClosing() throws(SQLiteError) {
+        try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1))
+    }
+
     /// Frames in the write-ahead log after this connection's last commit.
     package var framesInLog: Int { database.framesInLog }
     /// Commits by this connection that wrote something.

@@ -5,4 +5,10 @@ package protocol StorageExecutor: Sendable {
     func enqueue(_ work: @escaping @Sendable () -> Void)
     /// Runs `work` once `delay` has passed and the work before it is done. If the executor stops first, it drops the work.
     func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void)
+    /// Runs `work` on the caller's thread if no other work runs or waits, and returns its result. Otherwise returns false.
+    func runIfIdle(_ work: () -> Bool) -> Bool
+}
+
+extension StorageExecutor {
+    package func runIfIdle(_ work: () -> Bool) -> Bool { false }
 }

@@ -11,7 +11,7 @@ package struct StorageLimits: Hashable, Sendable {
     /// bytes of entries or of the values that they have changed. As much again may gather while the batch is being written.
     package var unwrittenEntriesMax = 65_536
     package var unwrittenBytesMax = 32 << 20
-    /// Written batches stay in memory for reads, up to this many bytes of values.
+    /// Rows that were used lately stay in memory, up to this many bytes. So do as many bytes of the elements that were written lately.
     package var cachedBytesMax = 64 << 20
     /// Recovery reads at most this many bytes and rows of the log at a time and applies them again. A start leaves the last such piece to the
     /// replica, which already serves.
@@ -32,9 +32,23 @@ package struct StorageLimits: Hashable, Sendable {
     /// The space that the node keeps free on its disk. With less, it accepts only writes that make room.
     package var reserveBytes: UInt64 = 64 << 20
 
+    /// A table's file is closed after so many passes of the scrub without a change, and a resting ledger empties its write-ahead log. With nil
+    /// neither happens.
+    package var idlePassesMax: Int?
+    /// A start closes the table at once, unless its write-ahead log is long.
+    package var closesAtStart = false
+    /// If not, entries that change no row wait in memory for the next command. So an election opens no table.
+    package var writesWithoutCommands = true
+
+    /// With more replicas, the open files of the idle ones would be most of a node's memory.
+    private static let openReplicasMax = 64
     private static let checkpointFramesMin = 256
 
     package init() {}
+
+    package mutating func fit(replicaCount: Int) {
+        if replicaCount > Self.openReplicasMax { (idlePassesMax, closesAtStart, writesWithoutCommands) = (3, true, false) }
+    }
 
     /// Sets the reserve, and limits batches and checkpoints to fit: on a full disk the reserve has to hold what a batch writes and what a checkpoint
     /// copies.

@@ -90,6 +90,17 @@ package final class SerialQueue: StorageExecutor {
         pool.timer.enqueue(after: delay) { [weak self] in self?.enqueue(work, isLast: false) }
     }
 
+    package func runIfIdle(_ work: () -> Bool) -> Bool {
+        let isIdle = state.withLock { state in
+            guard !state.hasThread, !state.hasStopped else { return false }
+            state.hasThread = true
+            return true
+        }
+        guard isIdle else { return false }
+        defer { if keepsThread() { pool.serve(self) } }
+        return work()
+    }
+
     /// Returns once all work enqueued so far is done. What comes later is dropped, and so is delayed work that is not due yet. Don't call it on
     /// a thread of the pool.
     package func stop() {
@@ -116,7 +127,12 @@ package final class SerialQueue: StorageExecutor {
             return state.work
         }
         for piece in work { piece() }
-        return state.withLock { state in
+        return keepsThread()
+    }
+
+    /// True if more work has come.
+    private func keepsThread() -> Bool {
+        state.withLock { state in
             state.hasThread = !state.work.isEmpty
             return state.hasThread
         }

@@ -18,6 +18,17 @@ import Testing
         #expect(map.values.count == 5000)
     }
 
+    @Test func theOtherKeysAreFoundAfterEachRemoval() {
+        var map = KeyMap<Int>()
+        for number in 0..<256 { _ = map.update(number, for: HashedKey(key(number))) }
+        var left = Set(0..<256)
+        while !left.isEmpty {
+            left.remove(map.values[1009 % left.count])
+            map.remove(at: 1009 % map.keys.count)
+            #expect((0..<256).allSatisfy { map[HashedKey(key($0))] == (left.contains($0) ? $0 : nil) })
+        }
+    }
+
     @Test func keysOfTheSameHashAreToldApart() {
         var map = KeyMap<Int>()
         for number in 0..<100 { #expect(map.update(number, for: HashedKey(key(number), hash: .max)) == nil) }

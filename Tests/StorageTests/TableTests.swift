@@ -209,6 +209,7 @@ import Testing
         var reference = ReferenceTable()
         var directories = replicas
         directories.limits.unwrittenEntriesMax = [65_536, 1, 7, 50][Int(seed % 4)]
+        directories.limits.cachedBytesMax = [64 << 20, 1500, 0][Int(seed % 3)]
         var recorder = Recorder()
         var replica = try directories.open(recorder)
         var slot: UInt64 = 0

@@ -93,4 +93,21 @@ import Testing
         queue.enqueue { record.end(3) }
         #expect(record.numbers == [1])
     }
+
+    @Test func aCallerTakesThePlaceOfTheThreadOnlyWhileNothingWaits() {
+        let (queue, record, gate) = (SerialQueue(pool), Record(), DispatchSemaphore(value: 0))
+        let hasRun = queue.runIfIdle {
+            queue.enqueue {
+                record.end(2)
+                gate.wait()
+            }
+            record.end(1)
+            return true
+        }
+        let hasOvertaken = queue.runIfIdle { true }
+        gate.signal()
+        stop([queue])
+        #expect(hasRun && !hasOvertaken)
+        #expect(record.numbers == [1, 2])
+    }
 }

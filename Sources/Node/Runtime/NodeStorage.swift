@@ -101,10 +101,12 @@ final class NodeStorage: Sendable {
     ) throws(StorageError) -> Replica {
         let shard = cluster.shards[ordinal]
         let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
+        var limits = StorageLimits(cluster.settings)
+        limits.fit(replicaCount: cluster.shards.count { $0.nodes?.contains(node.id) ?? true })
         let files = try ReplicaDirectory(nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard)).open(
             ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
             snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailboxes, log), nodeNames: nodeNames,
-            medium: .operatingSystem(limits: StorageLimits(cluster.settings)),
+            medium: .operatingSystem(limits: limits),
             random: { UInt64.random(in: .min ... .max) })
         return Replica(files: files, queues: queues)
     }

@@ -7,6 +7,8 @@ struct SimulationLimits {
     var group = Paxos.Settings()
     var shard = ShardLimits()
     var storage = StorageLimits()
+    /// Whether event loops do a table's brief work themselves. Without it, every answer of a table takes its time.
+    var runsBriefWork = false
 
     var checkpointFrames: Int {
         get { storage.ledgerCheckpointFrames }
@@ -60,5 +62,7 @@ struct SimulationLimits {
         storage.replayEntriesMax = random.pick([16_384, 1, 10])
         storage.tableFreePagesKept = random.pick([1024, 0, 4])
         shard.movedElementsMax = random.pick([256, 1, 3])
+        runsBriefWork = random.pick([false, true])
+        storage.idlePassesMax = random.pick([nil, nil, 1])
     }
 }

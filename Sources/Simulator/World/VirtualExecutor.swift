@@ -12,11 +12,21 @@ final class VirtualExecutor: StorageExecutor {
     }
 
     private let work = Mutex<[Work]>([])
+    /// Set by its thread while that has nothing to do.
+    let isIdle = Atomic(false)
+    /// Work has been done on the event loop, and its thread has not looked at the results yet.
+    let hasRunAtOnce = Atomic(false)
 
     func enqueue(_ body: @escaping @Sendable () -> Void) { work.withLock { $0.append(Work(delay: nil, body: body)) } }
 
     func enqueue(after delay: TimeSpan, _ body: @escaping @Sendable () -> Void) {
         work.withLock { $0.append(Work(delay: delay, body: body)) }
+    }
+
+    func runIfIdle(_ body: () -> Bool) -> Bool {
+        guard isIdle.load(ordering: .relaxed), work.withLock({ $0.allSatisfy { $0.delay != nil } }), body() else { return false }
+        hasRunAtOnce.store(true, ordering: .relaxed)
+        return true
     }
 
     func take() -> [Work] {
@@ -62,6 +72,7 @@ final class VirtualThread {
             }
         }
         startNext()
+        if executor.hasRunAtOnce.exchange(false, ordering: .relaxed), !isOver { life.storageHasWorked() }
     }
 
     func drop() {
@@ -72,6 +83,7 @@ final class VirtualThread {
     }
 
     private func startNext() {
+        executor.isIdle.store(!isOver && head == queue.count && life.simulation.limits.runsBriefWork, ordering: .relaxed)
         guard !isBusy, head < queue.count, !isOver else { return }
         isBusy = true
         life.simulation.after(latency()) { [weak self] in

@@ -52,6 +52,7 @@ extension ReplicaDirectory {
         file.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
         // Most of these pages are not needed again, and the next replica can use their memory.
         file.connection.releaseCache()
+        if medium.limits.closesAtStart { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(
             ledger, nodeDirectory: nodeDirectory, medium: medium, executor: ledgerExecutor, handlers: handlers)
         let tableStore = TableStore(

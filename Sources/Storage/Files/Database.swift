@@ -26,6 +26,18 @@ enum Database {
         try Schema.upgrade(connection, path, kind)
         return connection
     }
+
+    /// Copies the whole write-ahead log into the file, and truncates it. False if another program, or a lack of room, is in the way.
+    static func emptyLog(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Bool {
+        connection.setBusyTimeout(milliseconds: 0)
+        defer { connection.setBusyTimeout(milliseconds: Int32(busySliceMilliseconds)) }
+        do throws(SQLiteError) {
+            return try connection.checkpoint(.truncate).isComplete
+        } catch {
+            guard error.kind == .full else { throw StorageError(error, path: path) }
+            return false
+        }
+    }
 }
 
 /// Converts an SQLite error about the file at `path` into a `StorageError`, which tells a person what to do.

@@ -18,6 +18,8 @@ struct DiskRoom {
         fileSystem = medium.fileSystem
     }
 
+    var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserveBytes } ?? false }
+
     /// Opening files takes a little room. On a disk that has none, deleting the reserve provides it.
     func makeRoomToOpen() {
         guard let free = fileSystem.freeBytes(in: directory), free < reserveBytes / 8 else { return }

@@ -2,8 +2,12 @@ import Synchronization
 
 /// A store's open file. Its use ends when it is closed, or at the first failure.
 final class GuardedFile<File: ~Copyable>: Sendable {
-    /// Nil once closed.
+    typealias Opening = @Sendable (inout File?) throws(StorageError) -> Void
+
+    /// Nil while closed.
     private let file: Mutex<File?>
+    /// Set while the file is closed only until its next use.
+    private let opening = Mutex<Opening?>(nil)
     private let closing = Atomic(false)
     /// After the first failure nothing is done or answered any more. A sync that succeeds after one that failed proves nothing.
     private let hasFailed = Atomic(false)
@@ -19,7 +23,9 @@ final class GuardedFile<File: ~Copyable>: Sendable {
 
     func beginClosing() { closing.store(true, ordering: .relaxed) }
 
-    func close() {
+    /// With `openAgain`, only until the next `perform`.
+    func close(openAgain: Opening? = nil) {
+        opening.withLock { $0 = openAgain }
         file.withLock { $0 = nil }
     }
 
@@ -28,6 +34,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         if hasFailed.load(ordering: .relaxed) { return nil }
         do throws(StorageError) {
             return try file.withLock { (file) throws(StorageError) -> Result? in
+                if file == nil, let open = opening.withLock({ $0.take() }) { try open(&file) }
                 if file == nil { return nil }
                 return try body(&file!)
             }

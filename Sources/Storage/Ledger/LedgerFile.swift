@@ -17,6 +17,8 @@ struct LedgerFile: ~Copyable {
     private let writeAcceptor: Statement
     private var checkpoints: CheckpointSchedule
     private var gate: LogGate
+    /// The number of commits when the write-ahead log was last emptied.
+    private var emptiedAt = 0
 
     /// Opens the ledger, creates it if there is none, and counts the boot. `startNumber` is random, drawn for this start, and never 0.
     ///
@@ -188,6 +190,12 @@ struct LedgerFile: ~Copyable {
         try transaction.commit()
         acceptor = next
         self.segmentMap = nextMap
+    }
+
+    /// A start reads and writes the whole write-ahead log, and SQLite reads it again. For a few frames that is cheaper than this.
+    mutating func emptyLog() throws(StorageError) {
+        guard connection.commitCount > emptiedAt, connection.framesInLog >= 16, try Database.emptyLog(connection, path) else { return }
+        emptiedAt = connection.commitCount
     }
 
     /// Without room on the disk the checkpoint comes later, and nothing is lost by that.

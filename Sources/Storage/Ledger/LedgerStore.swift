@@ -35,6 +35,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     let handlers: StorageHandlers
     let fileSystem: any StorageFileSystem
     private let file: GuardedFile<LedgerFile>
+    private let emptiesLog: Bool
     private let watch: Mutex<FileWatch>
     private let state: Mutex<State>
     private let times = Mutex(DurationHistogram())
@@ -58,6 +59,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         self.executor = executor
         self.handlers = handlers
         fileSystem = medium.fileSystem
+        emptiesLog = medium.limits.idlePassesMax != nil
         watch = Mutex(FileWatch(path: file.path, medium.fileSystem))
         state = Mutex(State(room: DiskRoom(directory: nodeDirectory, medium)))
         self.file = GuardedFile(file, failed: handlers.failed)
@@ -228,6 +230,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             // A file shrinks only at a checkpoint.
             try file.checkpointIfDue(
                 isWanted: isIdle && !file.compaction.hasRoom || isResting && !hasMore && file.compaction.hasGivenBack)
+            if emptiesLog, isResting, !hasMore { try file.emptyLog() }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && obstacle == nil
         }

@@ -85,6 +85,9 @@ struct AppliedTable: ~Copyable {
     /// Ends the look-ups of a start.
     func unmap() throws(StorageError) { try stored(path) { () throws(SQLiteError) in try rows.unmap() } }
 
+    /// `written` is the state of the file, unless a snapshot has replaced the table since.
+    func closeReader(at written: TableState) { if written.generation == state.generation { rows.stored.close(at: written) } }
+
     private init(path: String, _ memory: Memory, over stored: StoredRows, limits: StorageLimits, hashEvery: UInt64) {
         self.path = path
         self.limits = limits
@@ -93,7 +96,7 @@ struct AppliedTable: ~Copyable {
         schedule = BatchSchedule(
             node: memory.state.owner.node, entryCount: memory.entryCount, byteCount: memory.byteCount, limits)
         machine = memory.machine
-        rows = OverlaidRows(memory.rows, over: stored)
+        rows = OverlaidRows(memory.rows, over: stored, cachedBytesMax: limits.cachedBytesMax)
         recentHashes = memory.recentHashes
         rowsHashes = memory.rowsHashes
         writtenLibraries = memory.writtenLibraries
@@ -129,6 +132,29 @@ struct AppliedTable: ~Copyable {
 
     mutating func noteChanges(_ isWanted: Bool) { rows.noteChanges(isWanted) }
 
+    /// More entries or queries than these are worth waking a thread.
+    static let briefCountMax = 16
+    private static let briefEntryBytesMax = 4096
+
+    /// Whether the work takes only microseconds, and needs no file.
+    func isBrief(_ work: TableWork) -> Bool {
+        guard !isWaiting, backlog.isEmpty else { return false }
+        switch work {
+        case .read(let queries, _): return queries.allSatisfy { if case .get(let key) = $0 { rows.holdsString(of: key) } else { false } }
+        case .apply(let entries): return entries.allSatisfy { isBrief($0.entry) }
+        case .replay, .findExpired, .rolledForward, .call: return false
+        }
+    }
+
+    private func isBrief(_ entry: Entry) -> Bool {
+        guard case .command(let bytes) = entry.content else { return true }
+        guard bytes.count <= Self.briefEntryBytesMax, let command = try? SessionCommand(bytes: bytes) else { return false }
+        switch command.mutation {
+        case .set(let key, _, _, _), .setForTime(let key, _, _, _, _), .increment(let key, _): return rows.holdsString(of: key)
+        default: return false
+        }
+    }
+
     // MARK: Applying
 
     /// Applies entries that follow on what is applied, until memory holds as much as it may; says how many.
@@ -142,6 +168,7 @@ struct AppliedTable: ~Copyable {
             invariant(slotted.slot == state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
             if case .command(let bytes) = slotted.entry.content {
                 outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
+                schedule.hasCommands = true
             }
             state.appliedUpTo = slotted.slot
             state.stamp = slotted.entry.stamp
@@ -266,11 +293,10 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Writing
 
-    /// What has been applied since the last batch, where it is time to write it: `schedule` says so, or memory is full, or somebody waits for it.
-    mutating func dueBatch() -> TableBatch? {
-        let isDue = isFull || !flushes.isEmpty || schedule.isDue
-        return isDue && isDirty && !isBatchUnderWay && !isPaused ? takeBatch() : nil
-    }
+    /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or somebody waits for it.
+    var isBatchDue: Bool { (isFull || !flushes.isEmpty || schedule.isDue) && isDirty && !isBatchUnderWay && !isPaused }
+
+    mutating func dueBatch() -> TableBatch? { isBatchDue ? takeBatch() : nil }
 
     /// Also while another is under way: for the last one of a table.
     mutating func takeBatch() -> TableBatch {

@@ -9,6 +9,8 @@ struct BatchSchedule {
     /// Applied and in no batch yet.
     private(set) var entryCount: Int
     private(set) var byteCount: Int
+    /// Whether any of these entries may be a command.
+    var hasCommands: Bool
     /// How many intervals have passed since the first change that no batch has taken.
     private var intervals = 0
     private var isIntervalRunning = false
@@ -34,6 +36,7 @@ struct BatchSchedule {
     init(node: NodeID, entryCount: Int, byteCount: Int, _ limits: StorageLimits) {
         share = Self.intervalsMax - (Int(node.rawValue) - 1) * 17 % Self.intervalsMax
         startIntervals = 0
+        hasCommands = entryCount > 0
         self.entryCount = entryCount
         self.byteCount = byteCount
         self.limits = limits
@@ -69,6 +72,7 @@ struct BatchSchedule {
 
     mutating func batchTaken() {
         share = Self.intervalsMax
+        hasCommands = false
         entryCount = 0
         byteCount = 0
         intervals = 0
@@ -77,7 +81,7 @@ struct BatchSchedule {
 
     /// True where an interval has to begin now.
     mutating func beginsInterval() -> Bool {
-        guard isDirty, !isIntervalRunning else { return false }
+        guard isDirty, hasCommands || limits.writesWithoutCommands, !isIntervalRunning else { return false }
         isIntervalRunning = true
         entryCountAtInterval = entryCount
         return true

@@ -20,13 +20,13 @@ package struct HashedKey {
     }
 }
 
-/// A map that only grows: keys are never removed. It keeps them in the order in which they came.
+/// A map that keeps its keys in the order in which they came, as long as none is removed.
 ///
 /// It uses open addressing with linear probing (Knuth, The Art of Computer Programming, volume 3, §6.4). A bucket holds its key's hash, so a look-up
 /// of a missing key reads no other keys. A dictionary of arrays follows a pointer to each key that it passes.
 package struct KeyMap<Value> {
     package private(set) var keys: [[UInt8]] = []
-    package private(set) var values: [Value] = []
+    package var values: [Value] = []
     private var buckets: [Bucket] = []
 
     private struct Bucket {
@@ -53,12 +53,38 @@ package struct KeyMap<Value> {
         return nil
     }
 
-    private func place(of key: HashedKey) -> Int? {
+    /// The last key takes the place of the removed one.
+    package mutating func remove(at place: Int) {
+        guard var gap = bucket(of: HashedKey(keys[place])), let last = bucket(of: HashedKey(keys[keys.count - 1])) else {
+            preconditionFailure("each key has a bucket")
+        }
+        buckets[last].number = UInt32(place + 1)
+        keys.swapAt(place, keys.count - 1)
+        values.swapAt(place, values.count - 1)
+        keys.removeLast()
+        values.removeLast()
+        // A look-up ends at an empty bucket. So keys whose way leads through the gap move into it.
+        let mask = buckets.count - 1
+        var index = (gap + 1) & mask
+        while buckets[index].number != 0 {
+            if (index - Int(buckets[index].hash)) & mask >= (index - gap) & mask {
+                buckets[gap] = buckets[index]
+                gap = index
+            }
+            index = (index + 1) & mask
+        }
+        buckets[gap].number = 0
+    }
+
+    /// The key's index in `keys` and `values`.
+    package func place(of key: HashedKey) -> Int? { bucket(of: key).map { Int(buckets[$0].number) - 1 } }
+
+    private func bucket(of key: HashedKey) -> Int? {
         guard !buckets.isEmpty else { return nil }
         var index = Int(key.hash) & (buckets.count - 1)
         while buckets[index].number != 0 {
             let bucket = buckets[index]
-            if bucket.hash == key.hash, keys[Int(bucket.number) - 1] == key.bytes { return Int(bucket.number) - 1 }
+            if bucket.hash == key.hash, keys[Int(bucket.number) - 1] == key.bytes { return index }
             index = (index + 1) & (buckets.count - 1)
         }
         return nil

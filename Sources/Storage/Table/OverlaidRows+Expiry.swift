@@ -53,7 +53,7 @@ extension OverlaidRows {
 
     /// What no layer changes is as it was read from the file.
     private func isCurrent(_ row: ExpiringRow) -> Bool {
-        guard let change = change(of: row.key) else { return !memory.hidesFile }
-        return change.row?.id == row.place.id && change.row?.expiresAt == row.place.expiresAt
+        guard let current = held(HashedKey(row.key)) else { return !memory.hidesFile }
+        return current?.id == row.place.id && current?.expiresAt == row.place.expiresAt
     }
 }

@@ -4,7 +4,8 @@ import SQLite
 /// A table's rows with everything applied: changes in memory, over the rows of the file (ADR 11).
 ///
 /// Below the changes since the last batch is that batch itself. Look-ups use it whether it has been written yet or not, so it does not matter whether
-/// the file's reader sees it. Afterwards the batch serves as a cache, as long as it and the newer ones stay within a limit of bytes.
+/// the file's reader sees it. Afterwards its elements serve as a cache, as long as they and the newer ones stay within a limit of bytes. Rows have
+/// a cache of their own, which is asked first.
 struct OverlaidRows: Rows {
     /// What is not in the file.
     struct Memory: Sendable {
@@ -14,7 +15,7 @@ struct OverlaidRows: Rows {
         /// The sum of all rows' checksums.
         fileprivate(set) var hash: UInt64
         var changes: RowChanges
-        /// Newest first. All but the newest are in the file.
+        /// Newest first. All but the newest are in the file, and have kept only their elements.
         fileprivate var batches: [RowChanges] = []
         /// All rows were removed not long ago. Everything written since is in memory, and the file may still have what was there before.
         fileprivate(set) var hidesFile = false
@@ -35,12 +36,14 @@ struct OverlaidRows: Rows {
 
     var memory: Memory
     let stored: StoredRows
+    private let cache: RowCache
     /// What has been written or removed since the last look, if somebody wants to know.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isNotedAnew = false
     private var notedElements: [ElementChange] = []
 
-    init(_ memory: Memory, over stored: StoredRows) {
+    init(_ memory: Memory, over stored: StoredRows, cachedBytesMax: Int) {
+        cache = RowCache(bytesMax: cachedBytesMax)
         self.memory = memory
         self.stored = stored
     }
@@ -82,6 +85,7 @@ struct OverlaidRows: Rows {
         let batch = memory.changes
         memory.changes = RowChanges(after: memory.largestID)
         forgetRemovedElements()
+        if !memory.batches.isEmpty { memory.batches[0].forgetRows() }
         memory.batches.insert(batch, at: 0)
         var byteCount = 0
         let kept = memory.batches.prefix {
@@ -89,7 +93,7 @@ struct OverlaidRows: Rows {
             return byteCount <= cachedBytesMax
         }
         memory.batches = Array(memory.batches.prefix(min(max(kept.count, 1), Self.batchesMax)))
-        memory.hidesFile = memory.batches.contains(where: \.isAnew)
+        memory.hidesFile = batch.isAnew
         memory.ends.keep { collection in memory.batches.contains { $0.elements[collection] != nil } }
         return batch
     }
@@ -107,22 +111,19 @@ struct OverlaidRows: Rows {
     /// A look-up may go through all of them.
     private static let batchesMax = 4
 
-    func change(of key: [UInt8]) -> RowChange? {
-        let key = HashedKey(key)
-        return memory.changes[key] ?? batched(key)
+    /// Nil if memory knows nothing of the key, and `.some(nil)` if it knows that the key does not exist.
+    func held(_ key: HashedKey) -> HeldRow?? {
+        if let row = cache.row(of: key) { return .some(row) }
+        return (memory.changes[key] ?? batched(key)).map(\.row)
     }
 
-    private func batched(_ key: HashedKey) -> RowChange? {
-        if memory.changes.isAnew { return nil }
-        for batch in memory.batches {
-            if let change = batch[key] { return change }
-            if batch.isAnew { return nil }
-        }
-        return nil
-    }
+    private func batched(_ key: HashedKey) -> RowChange? { memory.changes.isAnew ? nil : memory.batches.first?[key] }
+
+    /// Whether memory has the key's string, or knows that the key does not exist.
+    func holdsString(of key: [UInt8]) -> Bool { held(HashedKey(key)).map { $0?.kind == nil } ?? false }
 
     /// Nil if the key has expired, or has no row.
-    private func existing(_ change: RowChange) -> HeldRow? { change.row.flatMap { isDue($0.keyExpiresAt, at: memory.time) ? nil : $0 } }
+    private func existing(_ row: HeldRow?) -> HeldRow? { row.flatMap { isDue($0.keyExpiresAt, at: memory.time) ? nil : $0 } }
 
     /// Between `beginReading` and `endReading` SQLite takes the file's locks only once, and shows the file as it was at the first read.
     func beginReading() { stored.beginReading() }
@@ -130,25 +131,27 @@ struct OverlaidRows: Rows {
     func endReading() throws(SQLiteError) { try stored.endReading() }
 
     func value(of key: [UInt8]) throws -> [UInt8]? {
-        if let change = change(of: key) {
-            guard let row = existing(change) else { return nil }
-            guard row.kind == nil else { throw WrongKind() }
-            return row.value
-        }
-        guard !memory.hidesFile, let (value, kind) = try stored.value(of: key, at: memory.time) else { return nil }
-        guard kind == nil else { throw WrongKind() }
-        return value
+        guard let row = existing(try wholeRow(of: HashedKey(key))) else { return nil }
+        guard row.kind == nil else { throw WrongKind() }
+        return row.value
+    }
+
+    private func wholeRow(of key: HashedKey) throws(SQLiteError) -> HeldRow? {
+        if let row = held(key) { return row }
+        let row = memory.hidesFile ? nil : try stored.wholeRow(of: key.bytes)
+        cache.put(row, at: key)
+        return row
     }
 
     func length(of key: [UInt8]) throws -> Int? {
-        if change(of: key) != nil { return try value(of: key)?.count }
+        if held(HashedKey(key)) != nil { return try value(of: key)?.count }
         guard !memory.hidesFile, let (length, isString) = try stored.length(of: key, at: memory.time) else { return nil }
         return isString ? length : try value(of: key)?.count
     }
 
     func state(of key: [UInt8]) throws -> KeyState? {
-        if let change = change(of: key) {
-            return existing(change).map { KeyState(modifiedSlot: $0.modifiedSlot, expiresAt: $0.keyExpiresAt, kind: $0.kind) }
+        if let row = held(HashedKey(key)) {
+            return existing(row).map { KeyState(modifiedSlot: $0.modifiedSlot, expiresAt: $0.keyExpiresAt, kind: $0.kind) }
         }
         guard !memory.hidesFile, let row = try stored.row(of: key), !isDue(row.keyExpiresAt, at: memory.time) else { return nil }
         return KeyState(modifiedSlot: row.modifiedSlot, expiresAt: row.keyExpiresAt, kind: row.kind)
@@ -185,6 +188,7 @@ struct OverlaidRows: Rows {
             memory.expiring?.insert(ExpiringRow(place: ExpiringRow.Place(expiresAt: expiresAt, id: id), key: key))
         }
         memory.changes.put(row, at: hashed, writtenID: writtenID, isNew: found == nil)
+        cache.put(row, at: hashed)
         memory.hash = memory.hash &- (found?.checksum ?? 0) &+ checksum
         if found == nil {
             memory.largestID = id
@@ -210,6 +214,7 @@ struct OverlaidRows: Rows {
 
     mutating func removeRow(_ row: StoredRow, _ key: HashedKey, writtenID: UInt64?) {
         memory.changes.remove(key, writtenID: writtenID)
+        cache.put(nil, at: key)
         memory.hash &-= row.checksum
         memory.count &-= 1
         memory.others.add(-1, of: key.bytes)
@@ -218,6 +223,7 @@ struct OverlaidRows: Rows {
     mutating func removeAll() {
         memory.changes = RowChanges(after: memory.largestID, isAnew: true)
         if noted != nil { (noted, isNotedAnew, notedElements) = ([], true, []) }
+        cache.removeAll()
         memory.hidesFile = true
         memory.hash = 0
         memory.count = 0
@@ -239,6 +245,7 @@ struct OverlaidRows: Rows {
     /// The key's current row, and the id of its row in the file once everything before the current changes is written there.
     func standing(_ key: HashedKey) throws(SQLiteError) -> (row: StoredRow?, writtenID: UInt64?) {
         if let change = memory.changes[key] { return (change.row.map(StoredRow.init), change.writtenID) }
+        if let row = cache.row(of: key) { return (row.map(StoredRow.init), row?.id) }
         if let change = batched(key) { return (change.row.map(StoredRow.init), change.row?.id) }
         if memory.hidesFile { return (nil, nil) }
         let row = try stored.row(of: key.bytes)
@@ -253,11 +260,7 @@ struct OverlaidRows: Rows {
     }
 
     /// What was written since all rows were last removed, or all that is in memory. Newest first.
-    var layers: [RowChanges] {
-        var layers = [memory.changes]
-        for batch in memory.batches where !layers[layers.count - 1].isAnew { layers.append(batch) }
-        return layers
-    }
+    var layers: [RowChanges] { [memory.changes] + memory.batches.prefix(memory.changes.isAnew ? 0 : 1) }
 
     /// The keys of the file and those made since, merged by id. A key that is in several places is returned once.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] {
@@ -298,8 +301,8 @@ struct OverlaidRows: Rows {
     }
 
     private func isStanding(_ row: (id: UInt64, key: [UInt8])) -> Bool {
-        guard let change = change(of: row.key) else { return true }
-        return change.row?.id == row.id
+        guard let current = held(HashedKey(row.key)) else { return true }
+        return current?.id == row.id
     }
 }
 

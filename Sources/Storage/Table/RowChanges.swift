@@ -28,7 +28,9 @@ struct RowChanges: Sendable {
     /// Rows that were made, ascending by id. Some may have been removed again.
     private(set) var made: [MadeRow] = []
     /// The size of the values in memory. The size of the entries would not do, since a short entry may change a long value.
-    private(set) var valueBytes = 0
+    var valueBytes: Int { rowBytes + elementBytes }
+    private var rowBytes = 0
+    private var elementBytes = 0
     /// By collection.
     private(set) var elements: [UInt64: SortedMap] = [:]
     /// Collections from before these changes that are gone.
@@ -54,31 +56,34 @@ struct RowChanges: Sendable {
 
     mutating func put(_ row: HeldRow, at key: HashedKey, writtenID: UInt64?, isNew: Bool) {
         let earlier = byKey.update(RowChange(row: row, writtenID: writtenID), for: key)
-        valueBytes += row.value.count - (earlier?.row?.value.count ?? 0)
+        rowBytes += row.value.count - (earlier?.row?.value.count ?? 0)
         if row.expiresAt != nil { hasExpiring = true }
         if isNew { made.append(MadeRow(id: row.id, key: key.bytes)) }
     }
 
     mutating func remove(_ key: HashedKey, writtenID: UInt64?) {
         let earlier = byKey.update(RowChange(row: nil, writtenID: writtenID), for: key)
-        valueBytes -= earlier?.row?.value.count ?? 0
+        rowBytes -= earlier?.row?.value.count ?? 0
     }
+
+    /// The file has the rows now. The elements stay.
+    mutating func forgetRows() { (byKey, made, rowBytes) = (KeyMap(), [], 0) }
 
     /// An element without a value is gone.
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
         let earlier = elements[collection, default: SortedMap()].update(value, for: place)
-        valueBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count : 0)
+        elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count : 0)
     }
 
     /// The element is looked for elsewhere.
     mutating func forgetElement(at place: [UInt8], of collection: UInt64) {
         guard let earlier = elements[collection]?.removeValue(for: place) else { return }
-        valueBytes -= (earlier?.count ?? 0) + place.count
+        elementBytes -= (earlier?.count ?? 0) + place.count
     }
 
     mutating func removeElements(of collection: Collection) {
         let dropped = elements.removeValue(forKey: collection.id) ?? SortedMap()
-        for (place, value) in dropped.entries { valueBytes -= place.count + (value?.count ?? 0) }
+        for (place, value) in dropped.entries { elementBytes -= place.count + (value?.count ?? 0) }
         if collection.id <= largestIDBefore { removedCollections.append(collection) }
     }
 
@@ -104,13 +109,11 @@ struct RowChanges: Sendable {
     }
 
     /// The rows to insert into the file, or to update there. They ascend by id, because neighbours share pages.
-    var standing: [(key: [UInt8], row: HeldRow, isInserted: Bool)] {
-        var standing: [(key: [UInt8], row: HeldRow, isInserted: Bool)] = []
-        standing.reserveCapacity(byKey.keys.count)
-        for (key, change) in zip(byKey.keys, byKey.values) {
-            if let row = change.row { standing.append((key, row, change.writtenID != row.id)) }
-        }
-        standing.sort { $0.row.id < $1.row.id }
-        return standing
+    var standing: some Sequence<(key: [UInt8], row: HeldRow, isInserted: Bool)> {
+        let (keys, changes) = (byKey.keys, byKey.values)
+        // Two numbers are sorted much faster than a row with its references.
+        var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }
+        order.sort { $0.id < $1.id }
+        return order.lazy.compactMap { id, place in changes[place].row.map { (keys[place], $0, changes[place].writtenID != id) } }
     }
 }

@@ -1,4 +1,5 @@
 import KeyValue
+import Paxos
 import SQLite
 
 /// What a write needs to know of the row that it replaces.
@@ -23,12 +24,14 @@ final class StoredRows {
     /// if somebody truncates a mapped file.
     private var isMapped: Bool
     private var reader: RowReader?
+    /// The state of the file when it was last closed.
+    private var closedAt: TableState?
     /// Between `beginReading` and `endReading`.
     private var isReading = false
     /// The reader has begun its transaction.
     private var hasBegun = false
 
-    /// The table's writer has the file open, so the file is complete.
+    /// The table's writer has opened the file before, so the file is complete.
     init(path: String, isMapped: Bool = false, vfs: String?) {
         self.path = path
         self.isMapped = isMapped
@@ -40,6 +43,9 @@ final class StoredRows {
         isMapped = false
         try reader?.unmap()
     }
+
+    /// Until the next look-up.
+    func close(at state: TableState) { (reader, closedAt) = (nil, state) }
 
     func beginReading() { isReading = true }
 
@@ -53,6 +59,7 @@ final class StoredRows {
     private func opened() throws(SQLiteError) -> RowReader {
         if let reader, hasBegun || !isReading { return reader }
         let reader = if let reader { reader } else { try RowReader(path: path, isMapped: isMapped, vfs: vfs) }
+        if let state = closedAt.take() { try reader.check(isAtLeast: state) }
         self.reader = reader
         if isReading {
             try reader.begin.run()
@@ -63,9 +70,7 @@ final class StoredRows {
 
     func row(of key: [UInt8]) throws(SQLiteError) -> StoredRow? { try opened().row(of: key) }
 
-    func value(of key: [UInt8], at time: UInt64) throws(SQLiteError) -> (value: [UInt8], kind: Collection.Kind?)? {
-        try opened().value(of: key, at: time)
-    }
+    func wholeRow(of key: [UInt8]) throws(SQLiteError) -> HeldRow? { try opened().wholeRow(of: key) }
 
     func length(of key: [UInt8], at time: UInt64) throws(SQLiteError) -> (length: Int, isString: Bool)? {
         try opened().length(of: key, at: time)
@@ -135,6 +140,14 @@ private final class RowReader {
 
     func unmap() throws(SQLiteError) { try connection.execute("PRAGMA mmap_size = 0") }
 
+    /// Somebody may have put another file, or an older copy, in the place of a closed one.
+    func check(isAtLeast state: TableState) throws(SQLiteError) {
+        let select = try connection.prepare("SELECT incarnation, generation, applied_up_to FROM state")
+        guard try select.step(), select.text(0) == state.incarnation.description, select.unsigned(1) == state.generation,
+            select.unsigned(2) >= state.appliedUpTo.rawValue
+        else { throw .damagedRow(id: 1, of: "state") }
+    }
+
     func row(of key: [UInt8]) throws(SQLiteError) -> StoredRow? {
         try selectRow.binding(key, at: 1) { () throws(SQLiteError) in
             guard try selectRow.step() else { return nil }
@@ -145,8 +158,8 @@ private final class RowReader {
         }
     }
 
-    /// Nil if the key has expired by `time`. Checks the row's checksum: a value that the disk has changed is never an answer.
-    func value(of key: [UInt8], at time: UInt64) throws(SQLiteError) -> (value: [UInt8], kind: Collection.Kind?)? {
+    /// Checks the row's checksum: a value that the disk has changed is never an answer.
+    func wholeRow(of key: [UInt8]) throws(SQLiteError) -> HeldRow? {
         try selectValue.binding(key, at: 1) { () throws(SQLiteError) in
             guard try selectValue.step() else { return nil }
             let expiresAt = selectValue.optional(6)
@@ -155,8 +168,9 @@ private final class RowReader {
                     id: selectValue.unsigned(0), key: key, value: value, kind: selectValue.integer(3),
                     createdSlot: selectValue.unsigned(1), modifiedSlot: selectValue.unsigned(4), expiresAt: expiresAt)
                 guard checksum == selectValue.unsigned(2) else { throw .damagedRow(id: selectValue.unsigned(0), of: "key_values") }
-                let (bytes, kind) = ([UInt8](value), Collection.Kind(column: selectValue.integer(3)))
-                return isDue(RowContent.keyExpiry(expiresAt, kind, bytes), at: time) ? nil : (bytes, kind)
+                return HeldRow(
+                    id: selectValue.unsigned(0), value: [UInt8](value), kind: Collection.Kind(column: selectValue.integer(3)),
+                    createdSlot: selectValue.unsigned(1), modifiedSlot: selectValue.unsigned(4), expiresAt: expiresAt, checksum: checksum)
             }
         }
     }

@@ -23,9 +23,9 @@ struct TableFile: ~Copyable {
     /// The snapshot that is being made.
     var backup: TableBackup?
     private var scrub: TableScrub
-    private var scrubPause: Int64 = 1
+    /// How many passes of the scrub in a row have found the table unchanged.
+    private var idlePasses = 0
     private var scrubbedUpTo = Slot.none
-    private static let scrubPauseMax: Int64 = 512
     /// Batches that are not written yet, in their order, because an obstacle prevents the first.
     var waiting: [TableBatch] = []
     let gate: LogGate
@@ -38,6 +38,30 @@ struct TableFile: ~Copyable {
     init(path: String, medium: StorageMedium, expected: TableState) throws(StorageError) {
         let connection = try Database.open(path, .table, vfs: medium.pacedVFS)
         let state = try Self.state(connection, path, expected)
+        try self.init(connection, state, path: path, medium: medium)
+    }
+
+    /// What is kept of a table whose file is closed until its next use.
+    struct Closed: Sendable {
+        let path: String
+        let state: TableState
+    }
+
+    /// Throws `damaged` unless the file is as it was left.
+    init(_ closed: Closed, medium: StorageMedium) throws(StorageError) {
+        let changed = StorageError(.damaged, "\(closed.path) was deleted or replaced while its replica was idle")
+        guard medium.fileSystem.fileNumber(of: closed.path) != nil else { throw changed }
+        let connection = try Database.open(closed.path, .table, vfs: medium.pacedVFS)
+        guard try TableState.read(connection, closed.path) == closed.state else { throw changed }
+        connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
+        try self.init(connection, closed.state, path: closed.path, medium: medium)
+        durableUpTo = closed.state.appliedUpTo
+        scrubbedUpTo = closed.state.appliedUpTo
+        idlePasses = medium.limits.idlePassesMax ?? 0
+    }
+
+    private init(_ connection: consuming Connection, _ state: TableState, path: String, medium: StorageMedium) throws(StorageError) {
+        let connection = consume connection
         let rows = try stored(path) { () throws(SQLiteError) in try RowWriter(connection) }
         let sessions = try stored(path) { () throws(SQLiteError) in try SessionRows(connection) }
         let updateState = try stored(path) { () throws(SQLiteError) in try connection.prepare(TableState.update) }
@@ -98,10 +122,20 @@ struct TableFile: ~Copyable {
     mutating func scrubSomeRows() throws(StorageError) -> Int64 {
         let isThrough = try stored(path) { () throws(SQLiteError) in try scrub.step() }
         guard isThrough else { return 1 }
-        scrubPause = scrubbedUpTo == committedUpTo ? min(8 * scrubPause, Self.scrubPauseMax) : 1
-        if scrubbedUpTo == committedUpTo { connection.releaseCache() }
+        idlePasses = scrubbedUpTo == committedUpTo ? idlePasses + 1 : 0
+        if idlePasses > 0 { connection.releaseCache() }
         scrubbedUpTo = committedUpTo
-        return scrubPause
+        return [1, 8, 64, 512][min(idlePasses, 3)]
+    }
+
+    /// Makes everything durable if the table has been idle for `passes`. Nil if its file has to stay open.
+    mutating func prepareClosing(after passes: Int) throws(StorageError) -> Closed? {
+        guard idlePasses >= passes, waiting.isEmpty, backup == nil else { return nil }
+        try checkNames()
+        guard try Database.emptyLog(connection, path) else { return nil }
+        // Readers take a file without a log for one that is not in use.
+        try stored(path) { () throws(SQLiteError) in try connection.keepLogAtClosing() }
+        return Closed(path: path, state: state)
     }
 
     /// Writes the whole batch in one transaction. If something prevents that, returns the obstacle; nothing was written then.

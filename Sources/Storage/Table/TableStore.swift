@@ -31,15 +31,22 @@ package final class TableStore: TablePort, Sendable {
             guard error.kind == .damaged else { return handlers.failed(error) }
             ledger.giveTableUp(error)
         }
-        self.table = GuardedFile(table, failed: failed)
+        let guarded = GuardedFile(table, failed: failed)
+        self.table = guarded
         writer = TableWriter(
-            file, nodeDirectory: nodeDirectory, medium: medium, executor: writerExecutor, handlers: handlers, failed: failed)
+            file, nodeDirectory: nodeDirectory, medium: medium, executor: writerExecutor, handlers: handlers, failed: failed
+        ) { state in
+            executor.enqueue {
+                _ = guarded.perform { (table) throws(StorageError) in table.closeReader(at: state) }
+                FreeMemory.giveBackSoon()
+            }
+        }
         // Write what the start has applied, even if nothing more comes.
         executor.enqueue { [self] in takeBacklog() }
     }
 
     package func apply(_ entries: [SlottedEntry]) {
-        guard !entries.isEmpty else { return }
+        guard !entries.isEmpty, !isDoneAtOnce(.apply(entries), count: entries.count) else { return }
         executor.enqueue { [self] in take([.apply(entries)]) }
     }
 
@@ -48,8 +55,27 @@ package final class TableStore: TablePort, Sendable {
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
-        guard !queries.isEmpty else { return }
+        guard !queries.isEmpty, !isDoneAtOnce(.read(queries, time), count: queries.count) else { return }
         executor.enqueue { [self] in take([.read(queries, time)]) }
+    }
+
+    /// Does brief work on the caller's thread if no other work waits. To wake the table's thread, and be woken by it, would take longer.
+    private func isDoneAtOnce(_ work: TableWork, count: Int) -> Bool {
+        guard count <= AppliedTable.briefCountMax else { return false }
+        return executor.runIfIdle {
+            let after = table.perform { (table) throws(StorageError) -> TableAfterwork? in
+                guard table.isBrief(work) else { return nil }
+                var after = TableAfterwork()
+                try perform([work], &table, &after)
+                // To take a batch frees the one before, which is not brief.
+                if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in takeBacklog() } } }
+                after.needsInterval = table.beginsInterval()
+                return after
+            }
+            guard let after, let after else { return false }
+            finish(after)
+            return true
+        }
     }
 
     package func reportChanges(_ isWanted: Bool) { reportsChanges.store(isWanted, ordering: .relaxed) }
@@ -124,7 +150,10 @@ package final class TableStore: TablePort, Sendable {
             after.needsInterval = table.beginsInterval()
             return after
         }
-        guard let after else { return }
+        if let after { finish(after) }
+    }
+
+    private func finish(_ after: TableAfterwork) {
         for event in after.events { handlers.completed(event) }
         if let batch = after.batch { writer.write(batch) { [self] in executor.enqueue { [self] in batchIsWritten() } } }
         if after.needsInterval { runInterval() }

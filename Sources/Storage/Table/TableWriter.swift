@@ -12,6 +12,8 @@ final class TableWriter: Sendable {
     let medium: StorageMedium
     let file: GuardedFile<TableFile>
     private let nodeDirectory: String
+    /// Called when the file of an idle table has been closed.
+    private let hasClosed: @Sendable (TableState) -> Void
     private let reports = Mutex(StallReports())
     private let isCheckpointPlanned = Atomic(false)
     private let isShrinkingPlanned = Atomic(false)
@@ -19,17 +21,31 @@ final class TableWriter: Sendable {
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
     /// The time between two steps of shrinking, in which batches can come.
     private static let shrinkInterval = TimeSpan.milliseconds(20)
+    /// A table with a longer write-ahead log was in use when the last process ended.
+    private static let idleLogBytesMax: UInt64 = 256 << 10
+    private static let lateUpkeep = TimeSpan.milliseconds(40_000)
     static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
 
     init(
         _ file: consuming sending TableFile, nodeDirectory: String, medium: StorageMedium, executor: any StorageExecutor,
-        handlers: StorageHandlers, failed: @escaping @Sendable (StorageError) -> Void
+        handlers: StorageHandlers, failed: @escaping @Sendable (StorageError) -> Void, hasClosed: @escaping @Sendable (TableState) -> Void
     ) {
+        self.hasClosed = hasClosed
         self.executor = executor
         self.handlers = handlers
         self.medium = medium
         self.nodeDirectory = nodeDirectory
+        let logPath = file.path + "-wal"
         self.file = GuardedFile(file, failed: failed)
+        // The next replica that opens can use this one's memory, and the elections need not share the processors with upkeep.
+        if medium.limits.closesAtStart, (try? medium.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax, closeIfIdle(passes: 0)
+        {
+            executor.enqueue(after: Self.lateUpkeep) { [weak self] in
+                self?.planShrinking()
+                self?.planScrub()
+            }
+            return
+        }
         // What an earlier process has written has to become durable too.
         planCheckpoint()
         planScrub()
@@ -140,8 +156,25 @@ final class TableWriter: Sendable {
     private func planScrub(after intervals: Int64 = 1) {
         executor.enqueue(after: .milliseconds(intervals * medium.limits.scrubMilliseconds)) { [weak self] in
             guard let self, !file.isClosing else { return }
-            if let pause = file.perform({ (file) throws(StorageError) in try file.scrubSomeRows() }) { planScrub(after: pause) }
+            guard let pause = file.perform({ (file) throws(StorageError) in try file.scrubSomeRows() }) else { return }
+            // The next pass has to open the file again, so it comes later still.
+            planScrub(after: pause > 1 && closeIfIdle(passes: medium.limits.idlePassesMax) ? 8 * pause : pause)
         }
+    }
+
+    /// Returns whether the file is closed now. Its next use opens it.
+    private func closeIfIdle(passes: Int?) -> Bool {
+        let room = DiskRoom(directory: nodeDirectory, medium)
+        guard let passes, !room.isShort,
+            let closed = file.perform({ (file) throws(StorageError) in try file.prepareClosing(after: passes) }), let closed
+        else { return false }
+        file.close { [medium] (file) throws(StorageError) in
+            room.makeRoomToOpen()
+            file = try TableFile(closed, medium: medium)
+        }
+        handlers.completed(.tableDurable(upTo: closed.state.appliedUpTo))
+        hasClosed(closed.state)
+        return true
     }
 
     /// Tries once to write what has come, and closes the file. If an obstacle prevents a batch, its entries are still in the ledger.

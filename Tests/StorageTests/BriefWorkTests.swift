@@ -1,0 +1,80 @@
+import KeyValue
+import Paxos
+import Replica
+import Storage
+import Synchronization
+import Testing
+
+/// What a table does on its caller's thread.
+@Suite struct BriefWorkTests {
+    /// A thread that works only when it is told to.
+    private final class HeldExecutor: StorageExecutor {
+        private let waiting = Mutex<[@Sendable () -> Void]>([])
+
+        func enqueue(_ work: @escaping @Sendable () -> Void) { waiting.withLock { $0.append(work) } }
+        func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {}
+        func runIfIdle(_ work: () -> Bool) -> Bool { waiting.withLock { $0.isEmpty } && work() }
+        func run() { while let work = waiting.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) { work() } }
+    }
+
+    private let replicas = Replicas()
+    private let recorder = Recorder()
+    private let thread = HeldExecutor()
+
+    /// The file has `key2` to `key100`, and memory has no key.
+    private func open(_ change: (inout StorageLimits) -> Void = { _ in }) throws -> TableStore {
+        let first = try replicas.open()
+        first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 100), chosenUpTo: Slot(100)))
+        first.table.apply(log(through: 100))
+        first.close()
+        var limits = StorageLimits()
+        change(&limits)
+        let other = replicas.executor
+        let replica = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner).open(
+            ledgerExecutor: other, tableExecutor: thread, writerExecutor: other, snapshotExecutor: other, handlers: recorder.handlers,
+            medium: .operatingSystem(limits: limits), random: { 1 })
+        thread.run()
+        return replica.table
+    }
+
+    private func isReadAtOnce(_ key: String, _ value: String?, from table: TableStore) -> Bool {
+        let count = recorder.seen.answers.count
+        table.read([.get(key: bytes(key))])
+        let isAnswered = recorder.seen.answers.count > count
+        thread.run()
+        #expect(recorder.seen.answers[count...] == [.value(value.map(bytes))])
+        return isAnswered
+    }
+
+    @Test(arguments: [("key2", "value2"), ("missing", nil)] as [(String, String?)])
+    func onlyTheThreadReadsTheFile(key: String, value: String?) throws {
+        let table = try open()
+        #expect(!isReadAtOnce(key, value, from: table))
+        #expect(isReadAtOnce(key, value, from: table))
+        table.apply([set(101, key, "new"), set(102, "key3", "new")])
+        #expect(recorder.seen.outcomes.isEmpty)
+        #expect(!isReadAtOnce(key, "new", from: table))
+        table.apply([set(103, key, "newer")])
+        #expect(isReadAtOnce(key, "newer", from: table))
+    }
+
+    @Test func aFullBatchIsLeftToTheThread() throws {
+        let table = try open { $0.unwrittenEntriesMax = 2 }
+        #expect(!isReadAtOnce("key2", "value2", from: table))
+        table.apply((101...103).map { set($0, "key2", "at \($0)") })
+        #expect(recorder.seen.appliedUpTo.last == Slot(102))
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "100")
+        thread.run()
+        #expect(isReadAtOnce("key2", "at 103", from: table))
+    }
+
+    @Test func aFullCacheKeepsTheKeyThatIsUsed() throws {
+        let table = try open { $0.cachedBytesMax = 2000 }
+        #expect(!isReadAtOnce("key2", "value2", from: table))
+        for number in 3...100 {
+            #expect(isReadAtOnce("key2", "value2", from: table))
+            #expect(!isReadAtOnce("key\(number)", "value\(number)", from: table))
+        }
+        #expect((3...100).count { isReadAtOnce("key\($0)", "value\($0)", from: table) } < 10)
+    }
+}

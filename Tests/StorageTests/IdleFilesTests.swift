@@ -1,0 +1,70 @@
+import Foundation
+import KeyValue
+import Paxos
+import Replica
+import Storage
+import Testing
+
+/// The files of an idle replica, on a node that has many.
+@Suite struct IdleFilesTests {
+    private var replicas = Replicas()
+    private let recorder = Recorder()
+    private let replica: OpenReplica
+
+    init() throws {
+        replicas.limits.fit(replicaCount: 1000)
+        replicas.limits.cachedBytesMax = 0
+        replica = try replicas.open(recorder)
+        #expect(!isTableOpen)
+        replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 10), chosenUpTo: Slot(10)))
+        replica.table.apply(log(through: 3))
+        try rest()
+    }
+
+    private var isTableOpen: Bool {
+        let descriptors = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
+        return descriptors.contains {
+            (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)")) == replicas.tablePath()
+        }
+    }
+
+    private func rest() throws {
+        for _ in 0..<20 where isTableOpen { replicas.executor.runDelayed() }
+        try #require(!isTableOpen)
+    }
+
+    @Test func aClosedTableIsDurableAndOpensAgain() throws {
+        #expect(recorder.seen.durableUpTo.last == Slot(3))
+        for _ in 0..<6 { replicas.executor.runDelayed() }
+        try rest()
+        for path in [replicas.tablePath(), replicas.ledgerPath] { #expect(FileManager.default.contents(atPath: path + "-wal")?.count == 0) }
+        // As the last one to leave, the shell deletes the write-ahead log.
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "3")
+        replica.table.apply([set(4, "key4", "value4")])
+        try rest()
+        replica.table.read([.get(key: bytes("key2"))])
+        #expect(recorder.seen.answers == [.value(bytes("value2"))])
+        #expect(recorder.seen.durableUpTo.last == Slot(4))
+        #expect(recorder.seen.failures.isEmpty)
+    }
+
+    @Test func anElectionWritesNothingIntoTheTable() throws {
+        replica.table.apply([SlottedEntry(slot: Slot(4), entry: Entry(ballot: ballot(1), stamp: .zero, content: .noOperation))])
+        for _ in 0..<4 { replicas.executor.runDelayed() }
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "3")
+        replica.close()
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "4")
+    }
+
+    @Test(arguments: [true, false]) func anOlderCopyOfAClosedTableIsNotUsed(isRead: Bool) throws {
+        let older = try replicas.crashed()
+        for entry in [set(4, "key4", "value4"), set(5, "key5", "value5")] {
+            replica.table.apply([entry])
+            try rest()
+        }
+        try run("/bin/cp", [older.tablePath(), replicas.tablePath()])
+        if isRead { replica.table.read([.get(key: bytes("key4"))]) } else { replicas.executor.runDelayed() }
+        #expect(recorder.seen.answers.isEmpty)
+        #expect(recorder.seen.failures.map(\.kind) == [.damaged])
+    }
+}
