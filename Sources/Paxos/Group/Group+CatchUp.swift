@@ -129,7 +129,7 @@ extension Group {
             entries.append(row.entry)
         }
         // A replica that has neither the rows nor a table that covers them does not report them as compacted. The peer then asks the next one.
-        let compactedUpTo = rows.compactedUpTo <= appliedUpTo ? rows.compactedUpTo : .none
+        let compactedUpTo = rows.compactedUpTo <= appliedUpTo && !isWitness ? rows.compactedUpTo : .none
         let next = request.from.advanced(by: entries.count)
         let isFollowed = request.runs > 1 && !entries.isEmpty && next <= request.through
         answer(request.peer, first: request.from, entries, compactedUpTo: compactedUpTo, isFollowed: isFollowed, &output)

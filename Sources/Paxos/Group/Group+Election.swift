@@ -8,8 +8,8 @@ struct LeaderContact: Hashable, Sendable {
 
 /// Pre-vote and phase 1 on the candidate's side.
 extension Group {
-    /// A leader reads from its table, and proposes above its chosen index. So it awaits no snapshot, and its table is rolled forward.
-    private var mayLead: Bool { isVoter && awaited == nil && isRolledForward }
+    /// A leader reads from its table, and proposes above its chosen index. So it is no witness, awaits no snapshot, and its table is rolled forward.
+    private var mayLead: Bool { isVoter && !isWitness && awaited == nil && isRolledForward }
 
     var isRolledForward: Bool { appliedUpTo >= rollsForwardTo }
 

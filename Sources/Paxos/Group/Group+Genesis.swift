@@ -19,6 +19,7 @@ struct Bootstrap: Hashable, Sendable {
     var levels: [NodeID: FeatureLevel] = [:]
     /// A first member is not a member of the group. So the group exists already, perhaps on other nodes only.
     var isLate = false
+    var hasReportedWitnesses = false
 
     init(own: ReplicaIdentity, genesis: [Configuration.Member]) {
         known = genesis.isEmpty ? [Configuration.Member(node: own.node, incarnation: own.incarnation)] : genesis
@@ -102,6 +103,8 @@ extension Group {
         _ message: Introduction, from replica: ReplicaIdentity, configuration: UInt64, _ now: Instant, _ output: inout Output
     ) {
         if message.wantsAnswer { introduce(to: replica.node, wantsAnswer: false, &output) }
+        // An older release would take a witness for a full replica.
+        guard !isWitness || isBootstrapped || message.supportedLevel >= .replicatedSettings else { return }
         guard begins(like: message, replica.node, &output) else { return }
         let own = message.members.first { $0.node == identity.node }
         switch (stage, message.stage) {
@@ -160,7 +163,7 @@ extension Group {
     }
 
     private mutating func gather(_ now: Instant, _ output: inout Output) {
-        guard bootstrap.known.map(\.node) == firstMembers, isFirstGroup else { return }
+        guard bootstrap.known.map(\.node) == firstMembers, isFirstGroup, hasEnoughFullReplicas(&output) else { return }
         enter(.ready, genesis: bootstrap.known, now, &output)
     }
 

@@ -13,7 +13,7 @@ extension Group {
         } else if giveWay(now, &output) {
             return
         } else if let preferredLeader, preferredLeader != identity.node, now >= current.transferNotBefore, current.isReady,
-            let peer = current.progress.first(where: { $0.node == preferredLeader }), isVoter(peer), peer.hasRoom,
+            let peer = current.progress.first(where: { $0.node == preferredLeader }), canLead(peer), peer.hasRoom,
             keepsUp(peer, now), reachesEnough(peer)
         {
             begin(transferTo: preferredLeader, now, &output)
@@ -60,7 +60,7 @@ extension Group {
     /// streams, then room on the disk.
     private func mostCurrentPeer(_ now: Instant) -> NodeID? {
         leadership?.progress
-            .filter { peer in isVoter(peer) && peer.repliedAt.map { now - $0 <= settings.electionTimeout } ?? false }
+            .filter { peer in canLead(peer) && peer.repliedAt.map { now - $0 <= settings.electionTimeout } ?? false }
             .max { rank($0) < rank($1) }?.node
     }
 

@@ -50,7 +50,7 @@ extension Group {
                         lease: settings.leasedReads ? settings.lease : .zero,
                         lastAcknowledged: peer.acknowledged >= current.first
                             ? Acknowledgement(ballot: current.ballot, upTo: peer.acknowledged) : .none,
-                        answeredProbe: isOfThisLife ? probe : nil, quiescenceOffer: offer)),
+                        answeredProbe: isOfThisLife ? probe : nil, quiescenceOffer: offer, storedByAll: storedByAll)),
                 to: peer.node, &output)
         }
     }
@@ -67,13 +67,14 @@ extension Group {
         acknowledgeWhatCameOtherwise(now, &output)
         askForWhatWasDropped(from: leader, now, &output)
         if let probe = message.answeredProbe { freshness.note(probe: probe, needs: message.chosenUpTo, appliedUpTo: appliedUpTo) }
+        announcedStored = message.storedByAll ?? .none
         takeOffer(in: message, from: leader)
         send(
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: message.ballot, sentAt: message.sentAt, acknowledgement: acknowledgement, chosenUpTo: chosenUpTo,
                     appliedUpTo: appliedUpTo, probe: now, hasRoom: hasRoom, supportedLevel: settings.supportedLevel,
-                    reach: UInt8(clamping: reach), isQuiescent: quiescence != nil)),
+                    reach: UInt8(clamping: reach), isQuiescent: quiescence != nil, storedUpTo: storedUpTo)),
             to: leader, &output)
     }
 
@@ -94,6 +95,7 @@ extension Group {
         peer.echoed = max(peer.echoed ?? message.sentAt, message.sentAt)
         peer.repliedAt = now
         peer.appliedUpTo = max(peer.appliedUpTo, message.appliedUpTo)
+        peer.storedUpTo = message.storedUpTo ?? .none
         peer.hasRoom = message.hasRoom
         peer.supportedLevel = message.supportedLevel
         // After a restart of its machine, the peer's clock may have started anew.

@@ -4,6 +4,7 @@ extension Group {
     /// no-operations, and adds an entry of its own.
     mutating func lead(_ ballot: Ballot, reported: [[SlottedEntry]], _ now: Instant, _ output: inout Output) {
         invariant(ballot == promised, "a leader leads under the ballot that it has promised")
+        invariant(!isWitness, "a leader has a table")
         candidacy = nil
         fetching = nil
         let first = chosenUpTo.next

@@ -26,6 +26,8 @@ extension Group {
         let missing = nodes.filter { newest.member($0) == nil }
         let newcomers = missing.compactMap { peers.newcomer(at: $0) }
         guard newcomers.count == missing.count else { return .hasNoNewcomer }
+        let added = newcomers.map { Configuration.Member(node: $0.life.node, incarnation: $0.life.incarnation) }
+        guard !(nodes.compactMap(newest.member) + added).hasWitnessQuorum else { return .tooManyWitnesses }
         return newcomers.contains { $0.level < level } ? .isTooOld(for: level) : nil
     }
 
@@ -40,10 +42,13 @@ extension Group {
         guard wanted.count == nodes.count, wanted.allSatisfy({ $0.isVoter || mayVote($0, now) }), isMajorityThere(wanted, now) else {
             return
         }
+        guard areFullReplicasReady(wanted, now) else { return }
         var next = wanted.map { Configuration.Member(node: $0.node, incarnation: $0.incarnation) }
         if !nodes.contains(identity.node) {
             // A leader does not remove itself. It hands over to somebody who stays, as soon as one of them votes.
-            if let target = wanted.first(where: { $0.isVoter && isThere($0, now) }) { return begin(transferTo: target.node, now, &output) }
+            if let target = wanted.first(where: { $0.isVoter && !$0.isWitness && isThere($0, now) }) {
+                return begin(transferTo: target.node, now, &output)
+            }
             next.append(Configuration.Member(node: identity.node, incarnation: identity.incarnation))
         }
         if next.count == newest.members.count, newest.members.allSatisfy(\.isVoter) {
@@ -98,6 +103,12 @@ extension Group {
     /// The group would stop if most of its new members were down.
     private func isMajorityThere(_ members: [Configuration.Member], _ now: Instant) -> Bool {
         members.count { isThere($0, now) } > members.count / 2
+    }
+
+    /// A new witness lacks the older slots. So no full replica may still need them from the members that go.
+    private func areFullReplicasReady(_ members: [Configuration.Member], _ now: Instant) -> Bool {
+        guard members.contains(where: \.isWitness) else { return true }
+        return !members.hasWitnessQuorum && members.allSatisfy { $0.isWitness || isThere($0, now) }
     }
 
     /// Whether the group does without this replica, as far as it has heard. Its files are of no use to anybody then.

@@ -56,7 +56,7 @@ extension Group {
         else { return false }
         return current.progress.allSatisfy { peer in
             let isCurrent = peer.acknowledged == current.last && peer.appliedUpTo == current.last
-            let mayTakeOver = peer.node == preferredLeader || peer.reachesMoreSince != nil
+            let mayTakeOver = canLead(peer) && (peer.node == preferredLeader || peer.reachesMoreSince != nil)
             return isVoter(peer) && (isSilent(peer, now) || isCurrent && !mayTakeOver)
         }
     }

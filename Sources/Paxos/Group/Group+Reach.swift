@@ -28,7 +28,7 @@ extension Group {
     private func peerThatReachesMore(_ now: Instant) -> Leadership.Progress? {
         leadership?.progress
             .filter { peer in
-                isVoter(peer) && peer.hasRoom && peer.repliedAt.map { now - $0 <= settings.electionTimeout } ?? false
+                canLead(peer) && peer.hasRoom && peer.repliedAt.map { now - $0 <= settings.electionTimeout } ?? false
                     && peer.reachesMoreSince.map { now - $0 >= settings.reachSteadiness } ?? false
             }
             .max { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }

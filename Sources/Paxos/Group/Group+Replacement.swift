@@ -10,6 +10,7 @@ extension Group {
         guard let newest = configurations.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
         guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
+        if let refusal = refusal(ofWitnessesWith: newcomer.life, in: newest) { return .refused(refusal) }
         // This check keeps a living member from being replaced by mistake. Silence does not prove that the member is dead, and no safety rests on it.
         let heardAt = current.progress.first { $0.node == node }?.repliedAt ?? current.since
         guard now - max(heardAt, current.since) > settings.electionTimeout * 2 else { return .refused(.mayBeAlive) }
@@ -18,6 +19,13 @@ extension Group {
         // The lost life loses its vote at once. Otherwise nobody could make up for that vote while the learner catches up.
         propose(newest.with(Configuration.Member(node: node, incarnation: newcomer.life.incarnation, isVoter: false)), now, &output)
         return .proposed(newcomer.life.incarnation)
+    }
+
+    /// Every quorum has to hold a full replica, both while the newcomer learns and once it votes.
+    private func refusal(ofWitnessesWith life: Life, in newest: Configuration) -> ReplacementRefusal? {
+        if life.incarnation.isWitness, level < .replicatedSettings { return .levelIsTooLow }
+        let next = newest.with(Configuration.Member(node: life.node, incarnation: life.incarnation, isVoter: false)).members
+        return next.hasWitnessQuorum || next.filter(\.isVoter).hasWitnessQuorum ? .tooManyWitnesses : nil
     }
 
     /// Whether a change of members or settings is still under way. That is so while one is not chosen, or a configuration does not govern all open
@@ -41,7 +49,7 @@ extension Group {
         }
         forgetFormerMembers(now)
         if let wantedMembers, now < wantedMembers.until { return changeMembers(to: wantedMembers.nodes, now, &output) }
-        guard let newest = configurations.newest, let learner = newest.members.first(where: { !$0.isVoter }), mayVote(learner, now),
+        guard let newest = configurations.newest, let learner = newest.nextLearner, mayVote(learner, now),
             !isChangeUnderWay
         else { return }
         output.notices.append(.promotes(learner.node))
@@ -71,6 +79,9 @@ extension Group {
 }
 
 extension Configuration {
+    /// The first learner whose vote leaves a full replica in every quorum.
+    fileprivate var nextLearner: Member? { members.first { !$0.isVoter && !(members.filter(\.isVoter) + [$0]).hasWitnessQuorum } }
+
     /// The next configuration, with this member in place of its node's present one.
     fileprivate func with(_ member: Member) -> Configuration {
         Configuration(number: number + 1, members: members.map { $0.node == member.node ? member : $0 })

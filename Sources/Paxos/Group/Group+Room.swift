@@ -8,11 +8,11 @@ extension Group {
             return own + leadership.progress.count { $0.hasRoom && open.configuration.isVoter($0.life) } >= open.configuration.quorum
         }
         guard hasQuorum, !hasRoom else { return !hasQuorum }
-        return leadership.transfer == nil && !leadership.progress.contains { isVoter($0) && $0.hasRoom && $0.currentSince != nil }
+        return leadership.transfer == nil && !leadership.progress.contains { canLead($0) && $0.hasRoom && $0.currentSince != nil }
     }
 
     /// The voter that can take over leadership from a leader without room.
     func peerWithRoom(_ now: Instant) -> NodeID? {
-        leadership?.progress.first { isVoter($0) && $0.hasRoom && keepsUp($0, now) }?.node
+        leadership?.progress.first { canLead($0) && $0.hasRoom && keepsUp($0, now) }?.node
     }
 }

@@ -43,6 +43,7 @@ extension Group {
         invariant(receipt.upTo > writesPersisted && receipt.upTo <= writeNumber, "receipts come in the order of their writes, each once")
         writesPersisted = receipt.upTo
         oldestWriteAt = writesPersisted < writeNumber ? now : nil
+        if let chosen = receipt.chosenUpTo, hasWitnesses { chosenSynced = chosen }
         var accepted: DurableClaim?
         for durable in pendingClaims.release(receipt) {
             switch durable.claim {

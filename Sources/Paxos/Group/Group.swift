@@ -51,6 +51,15 @@ package struct Group: Hashable, Sendable {
     /// Since when the ledger's chosen index lags. Nil where it does not.
     var chosenUnwrittenSince: Instant?
 
+    // Only in a group with witnesses.
+
+    /// The ledger's durable chosen index, or a lower one.
+    var chosenSynced = Slot.none
+    /// The last `Heartbeat.storedByAll`.
+    var announcedStored = Slot.none
+    /// When this witness last told the others how far the log is chosen.
+    var announcedAt = Instant.zero
+
     // Applying.
 
     /// The last slot that was given out to be applied.
@@ -153,6 +162,7 @@ package struct Group: Hashable, Sendable {
         origin = state.origin
         bootstrap = Bootstrap(own: state.identity, genesis: state.membership.genesis)
         for known in configurations.open(above: chosen) { include(known.configuration) }
+        if hasWitnesses { chosenSynced = state.recordedChosenUpTo }
         if appliedUpTo < chosen { awaited = AwaitedSnapshot(atLeast: max(state.compactedUpTo, appliedUpTo.next), since: now) }
     }
 
@@ -221,6 +231,7 @@ package struct Group: Hashable, Sendable {
         let promisedBefore = promised
         switch envelope.message {
         case .introduction(let message): handle(message, from: envelope.from, configuration: envelope.configuration, now, &output)
+        case .preVote(let message) where life.incarnation.isWitness: handle(announcement: message, from: sender, now, &output)
         case .preVote(let message): handle(message, from: sender, now, &output)
         case .preVoteReply(let message): handle(message, from: life, now, &output)
         case .prepare(let message): handle(message, from: sender, now, &output)
@@ -251,6 +262,7 @@ package struct Group: Hashable, Sendable {
         tickChosen(now, &output)
         tickIntroductions(now, &output)
         tickEnquiry(now, &output)
+        tickAnnouncement(now, &output)
     }
 
     /// When the next tick is due. Earlier or later ticks do no harm.
@@ -258,7 +270,7 @@ package struct Group: Hashable, Sendable {
         guard isBootstrapped else { return bootstrap.nextIntroduction }
         let awaited = awaited?.deadline(settings)
         let ofRole = quiescenceEndsAt ?? leadership?.deadline ?? candidacy?.deadline ?? electionDueAt
-        var deadline = min(ofRole, introductionDeadline, enquiryDueAt)
+        var deadline = min(ofRole, introductionDeadline, min(enquiryDueAt, announcementDueAt))
         if let fetching { deadline = min(deadline, fetching.deadline) }
         if let awaited { deadline = min(deadline, awaited) }
         if let chosenUnwrittenSince { deadline = min(deadline, chosenUnwrittenSince + settings.chosenPersistDelay) }

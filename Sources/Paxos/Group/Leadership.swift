@@ -69,6 +69,8 @@ struct Leadership: Hashable, Sendable {
         var mark = Slot.none
         var markedAt = Instant.zero
         var appliedUpTo = Slot.none
+        /// The last `HeartbeatReply.storedUpTo`.
+        var storedUpTo = Slot.none
         /// Whether the peer's disk had room for more than its reserve.
         var hasRoom = true
         /// How many voters the peer has streams with, itself included, as it last said. 0 where it never did.

@@ -61,8 +61,13 @@ package struct Membership: Hashable, Sendable {
 /// The proof that a write, and every one before it, has been synced. Only the ledger makes one, after its commit has returned.
 package struct SyncReceipt: Hashable, Sendable {
     package let upTo: UInt64
+    /// The chosen index that the write has carried.
+    let chosenUpTo: Slot?
 
-    package init(committed write: LedgerWrite) { upTo = write.number }
+    package init(committed write: LedgerWrite) {
+        upTo = write.number
+        chosenUpTo = write.chosenUpTo
+    }
 }
 
 /// What a ledger holds when a replica starts.

@@ -120,7 +120,7 @@ package struct Introduction: Hashable, Sendable {
 }
 
 package struct PreVote: Hashable, Sendable {
-    /// The ballot that the sender would use.
+    /// The ballot that the sender would use. Zero from a witness, which only says how far the log is chosen.
     package let ballot: Ballot
     package let chosenUpTo: Slot
 
@@ -251,10 +251,12 @@ package struct Heartbeat: Hashable, Sendable {
     package let answeredProbe: Instant?
     /// The leader wants to stop its heartbeats. Those of its node will name the group by this ticket.
     package let quiescenceOffer: GroupTicket?
+    /// No full replica will fetch slots up to here. Nil in a group without witnesses.
+    package let storedByAll: Slot?
 
     package init(
         ballot: Ballot, ballotFirst: Slot, chosenUpTo: Slot, sentAt: Instant, lease: TimeSpan, lastAcknowledged: Acknowledgement,
-        answeredProbe: Instant?, quiescenceOffer: GroupTicket? = nil
+        answeredProbe: Instant?, quiescenceOffer: GroupTicket? = nil, storedByAll: Slot? = nil
     ) {
         self.ballot = ballot
         self.ballotFirst = ballotFirst
@@ -264,6 +266,7 @@ package struct Heartbeat: Hashable, Sendable {
         self.lastAcknowledged = lastAcknowledged
         self.answeredProbe = answeredProbe
         self.quiescenceOffer = quiescenceOffer
+        self.storedByAll = storedByAll
     }
 }
 
@@ -284,10 +287,12 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let reach: UInt8
     /// Whether the sender has taken the heartbeat's offer of quiescence.
     package let isQuiescent: Bool
+    /// The sender will not fetch slots up to here, even after a crash. Nil in a group without witnesses.
+    package let storedUpTo: Slot?
 
     package init(
         ballot: Ballot, sentAt: Instant, acknowledgement: Acknowledgement, chosenUpTo: Slot, appliedUpTo: Slot, probe: Instant,
-        hasRoom: Bool = true, supportedLevel: FeatureLevel = .first, reach: UInt8 = 0, isQuiescent: Bool = false
+        hasRoom: Bool = true, supportedLevel: FeatureLevel = .first, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil
     ) {
         self.ballot = ballot
         self.sentAt = sentAt
@@ -299,6 +304,7 @@ package struct HeartbeatReply: Hashable, Sendable {
         self.supportedLevel = supportedLevel
         self.reach = reach
         self.isQuiescent = isQuiescent
+        self.storedUpTo = storedUpTo
     }
 }
 

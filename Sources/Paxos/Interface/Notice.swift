@@ -28,6 +28,8 @@ package enum Notice: Hashable, Sendable {
     case joined
     /// This first member began with another backup, or with none.
     case differsInOrigin(NodeID)
+    /// Most first members are witnesses, so the group is not bootstrapped.
+    case tooManyWitnesses
 }
 
 /// The answer to `Input.replacementWanted`.
@@ -53,6 +55,8 @@ package enum ReplacementRefusal: Hashable, Sendable {
     case hasNoRoom
     /// The group's feature level is too low, since some member runs an older program.
     case levelIsTooLow
+    /// The witnesses alone would be a quorum.
+    case tooManyWitnesses
 }
 
 package enum StepDownReason: Hashable, Sendable {

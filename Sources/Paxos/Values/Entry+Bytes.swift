@@ -91,10 +91,10 @@ extension Configuration {
     }
 }
 
-private func append<Number: FixedWidthInteger>(_ number: Number, to bytes: inout [UInt8]) {
+func append<Number: FixedWidthInteger>(_ number: Number, to bytes: inout [UInt8]) {
     withUnsafeBytes(of: number.littleEndian) { bytes.append(contentsOf: $0) }
 }
 
-private func integer<Number: FixedWidthInteger>(_ bytes: [UInt8], at offset: Int) -> Number {
+func integer<Number: FixedWidthInteger>(_ bytes: [UInt8], at offset: Int) -> Number {
     bytes.withUnsafeBytes { Number(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: Number.self)) }
 }

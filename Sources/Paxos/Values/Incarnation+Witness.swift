@@ -1,0 +1,24 @@
+/// A witness votes and keeps the log, and has no rows. Its incarnation says so. Ledgers, tables, configurations and messages all name the
+/// incarnation, so they can't disagree on who is a witness (ADR 17).
+extension Incarnation {
+    /// The upper half of a witness's incarnation: "witn". Part of the disk and wire formats.
+    private static let witnessMark: UInt64 = 0x7769_746E
+
+    /// The incarnation of a new directory.
+    package init(random: UInt64, isWitness: Bool) {
+        let lower = random & 0xFFFF_FFFF
+        let unmarked = random >> 32 == Self.witnessMark ? lower : random
+        self.init(rawValue: isWitness ? Self.witnessMark << 32 | lower : max(unmarked, 1))
+    }
+
+    package var isWitness: Bool { rawValue >> 32 == Self.witnessMark }
+}
+
+extension Configuration.Member {
+    package var isWitness: Bool { incarnation.isWitness }
+}
+
+extension [Configuration.Member] {
+    /// Whether the witnesses alone would be a quorum, if all of these members voted.
+    var hasWitnessQuorum: Bool { count(where: \.isWitness) > count / 2 }
+}

@@ -1,0 +1,55 @@
+/// What a witness gets in place of a snapshot: a chosen slot after which its log begins, and what was chosen about the group up to there.
+package struct LogStart: Hashable, Sendable {
+    package let slot: Slot
+    /// Ascending, and not empty.
+    package private(set) var configurations: [ChosenConfiguration] = []
+    package private(set) var settings: [ChosenSettings] = []
+}
+
+/// The byte form: slot u64; then for each configuration and each settings: slot u64, length of the payload u16, and kind u8 and payload as
+/// in an entry.
+extension LogStart {
+    private static let headerSize = 11
+
+    package var bytes: [UInt8] {
+        var contents: [(Slot, Entry.Content)] = configurations.map { ($0.slot, .configuration($0.configuration)) }
+        contents += settings.map { ($0.slot, .settings($0.settings)) }
+        var bytes: [UInt8] = []
+        append(slot.rawValue, to: &bytes)
+        for (slot, content) in contents {
+            let payload = content.payload
+            append(slot.rawValue, to: &bytes)
+            append(UInt16(payload.count), to: &bytes)
+            bytes += [content.kind] + payload
+        }
+        return bytes
+    }
+
+    /// Nil where the bytes are malformed.
+    package init?(bytes: [UInt8]) {
+        guard bytes.count >= 8 else { return nil }
+        slot = Slot(integer(bytes, at: 0) as UInt64)
+        var offset = 8
+        while offset < bytes.count {
+            let start = offset + Self.headerSize
+            guard start <= bytes.count else { return nil }
+            let end = start + Int(integer(bytes, at: offset + 8) as UInt16)
+            guard end <= bytes.count, let content = Entry.Content(kind: bytes[start - 1], payload: Array(bytes[start..<end])),
+                add(content, chosenAt: Slot(integer(bytes, at: offset) as UInt64))
+            else { return nil }
+            offset = end
+        }
+        guard !configurations.isEmpty else { return nil }
+    }
+
+    private mutating func add(_ content: Entry.Content, chosenAt chosen: Slot) -> Bool {
+        switch content {
+        case .configuration(let configuration):
+            if let last = configurations.last, last.slot >= chosen || last.configuration.number >= configuration.number { return false }
+            configurations.append(ChosenConfiguration(slot: chosen, configuration: configuration))
+        case .settings(let next): settings.append(ChosenSettings(slot: chosen, settings: next))
+        case .noOperation, .command: return false
+        }
+        return chosen <= slot
+    }
+}
