@@ -42,9 +42,10 @@ extension CommandInterpreter {
         return .administration(.takeClusterFile(text: arguments.text(2)))
     }
 
-    /// `DECREE REPLICA ADD|REMOVE shard`
+    /// `DECREE REPLICA ADD|WITNESS|REMOVE shard`
     func replica(_ arguments: Arguments) throws(RequestError) -> Action {
         if arguments.isWord(2, "ADD") { return .administration(.addReplica(shard: arguments.text(3))) }
+        if arguments.isWord(2, "WITNESS") { return .administration(.addReplica(shard: arguments.text(3), isWitness: true)) }
         guard arguments.isWord(2, "REMOVE") else { throw .syntax }
         return .administration(.removeReplica(shard: arguments.text(3)))
     }

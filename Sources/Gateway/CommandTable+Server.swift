@@ -128,7 +128,7 @@ extension CommandTable {
                     "Changes which nodes have replicas of a shard; asked of the shard's leader, again until it is done."),
                 .init(
                     "decree|replica", .decreeReplica, arity: 4, [.admin] + plain, .server, since: "7.2.0",
-                    "ADDs an empty replica of a shard to this node, or REMOVEs one that its group does without."),
+                    "ADDs an empty replica of a shard to this node, or a WITNESS, or REMOVEs one that its group does without."),
                 .init(
                     "decree|replace", .decreeReplace, arity: 4, [.admin] + plain, .server, since: "7.2.0",
                     "Gives a node's place in a shard's group to its newest life; asked of the shard's leader."),

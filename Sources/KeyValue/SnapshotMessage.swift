@@ -8,12 +8,15 @@ package struct SnapshotRequest: Hashable, Sendable {
     package let offset: UInt64
     /// The feature level that the requesting program supports. It can't read the file of a program that supports a higher one.
     package let supportedLevel: UInt16
+    /// A witness wants no rows, only where its log begins.
+    package let isOfWitness: Bool
 
-    package init(atLeast: UInt64, slot: UInt64, offset: UInt64, supportedLevel: UInt16) {
+    package init(atLeast: UInt64, slot: UInt64, offset: UInt64, supportedLevel: UInt16, isOfWitness: Bool = false) {
         self.atLeast = atLeast
         self.slot = slot
         self.offset = offset
         self.supportedLevel = supportedLevel
+        self.isOfWitness = isOfWitness
     }
 }
 

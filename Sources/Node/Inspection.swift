@@ -23,6 +23,7 @@ package enum Inspection {
         func row(_ name: String, _ value: String) { lines.append([["  " + name], [value]]) }
         row("owner", "cluster \(owner.cluster), node \(owner.nodeName), shard \(owner.shardName)")
         row("incarnation", "\(replica.identity.incarnation), started \(replica.identity.boot.count) times")
+        if replica.identity.incarnation.isWitness { row("role", "witness: keeps the log, and has no keys") }
         row("stage", text(replica.stage))
         row("promise", replica.promise == .zero ? "none" : "ballot \(replica.promise)")
         row("chosen up to", "\(replica.chosenUpTo)")
@@ -30,7 +31,8 @@ package enum Inspection {
         row("log", log + (replica.compactedUpTo == .none ? "" : ", given up to \(replica.compactedUpTo)"))
         let newest = replica.configurations.max { $0.configuration.number < $1.configuration.number }
         let members = newest?.configuration.members ?? replica.genesis
-        let names = members.map { "\($0.node)" + ($0.isVoter ? "" : " (learner)") }.joined(separator: ", ")
+        let names = members.map { "\($0.node)\($0.isWitness ? " (witness)" : "")" + ($0.isVoter ? "" : " (learner)") }.joined(
+            separator: ", ")
         row("members", names.isEmpty ? "not known yet" : "configuration \(newest?.configuration.number ?? 0): \(names)")
         if let table = replica.table {
             row("table", table.path)

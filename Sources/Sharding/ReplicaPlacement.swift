@@ -13,10 +13,10 @@ package struct ReplicaPlacement {
         for node in nodes { loads[node, default: 0] += 1 }
     }
 
-    /// Takes datacenters that have no replica of the shard yet first, and among their nodes the one with the fewest replicas. `leader` gets one in
-    /// any case. Returns the nodes in ascending order.
-    package mutating func choose(_ count: Int, leader: NodeID?) -> [NodeID] {
-        var chosen = nodes.filter { $0.id == leader }
+    /// Takes datacenters that have no replica of the shard yet first, and among their nodes the one with the fewest replicas. `leader` and `witnesses`
+    /// get one in any case. Returns the nodes in ascending order.
+    package mutating func choose(_ count: Int, leader: NodeID?, witnesses: [NodeID] = []) -> [NodeID] {
+        var chosen = nodes.filter { $0.id == leader || witnesses.contains($0.id) }
         while chosen.count < count {
             let rest = nodes.filter { node in !chosen.contains { $0.id == node.id } }
             func rank(_ node: NodeDescription) -> (Int, Int, NodeID) {

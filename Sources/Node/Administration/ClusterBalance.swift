@@ -26,9 +26,11 @@ package struct ClusterBalance: Hashable, Sendable {
     // MARK: Replicas
 
     /// Moves replicas from the node with the most to the one with the fewest, as long as that makes a difference. A shard stays in as many datacenters as
-    /// before. Shards with a replica on every node are left alone.
+    /// before. Shards with a replica on every node, or with witnesses, are left alone.
     private mutating func balancedReplicas() -> [[String]] {
-        var places = cluster.shards.map { shard in cluster.nodes(of: shard).compactMap { cluster.node($0)?.name } }
+        var places = cluster.shards.map { shard in
+            cluster.nodes(of: shard).filter { !shard.witnesses.contains($0) }.compactMap { cluster.node($0)?.name }
+        }
         let before = places
         while let (ordinal, from, to) = nextMove(places) {
             places[ordinal] = places[ordinal].map { $0 == from ? to : $0 }
@@ -45,6 +47,7 @@ package struct ClusterBalance: Hashable, Sendable {
         for from in counts.sorted(by: { $0.count > $1.count }) {
             for to in counts.sorted(by: { $0.count < $1.count }) where from.count - to.count > 1 {
                 let ordinal = places.indices.first { ordinal in
+                    guard cluster.shards[ordinal].witnesses.isEmpty else { return false }
                     guard cluster.shards[ordinal].nodes != nil, places[ordinal].contains(from.name), !places[ordinal].contains(to.name)
                     else {
                         return false

@@ -165,10 +165,12 @@ package struct ClusterChange {
             switch step {
             case .addReplica(let node):
                 line = ask(node, ["REPLICA", "ADD", move.shard], status) ?? "\(node) makes an empty replica"
+            case .addWitness(let node):
+                line = ask(node, ["REPLICA", "WITNESS", move.shard], status) ?? "\(node) makes a witness"
             case .removeReplica(let node):
                 line = ask(node, ["REPLICA", "REMOVE", move.shard], seconds: Self.removingSeconds, status) ?? "\(node) removes its replica"
             case .setMembers(let leader):
-                line = ask(leader, ["MEMBERS", move.shard] + move.wanted, status) ?? progress(of: move, status)
+                line = ask(leader, ["MEMBERS", move.shard] + move.next, status) ?? progress(of: move, status)
             case .wait(let text): obstacle = text
             }
         }
@@ -187,7 +189,7 @@ package struct ClusterChange {
             }
                 ?? false
         }
-        guard !learners.isEmpty else { return "its members become \(move.wanted.joined(separator: ", "))" }
+        guard !learners.isEmpty else { return "its members become \(move.next.joined(separator: ", "))" }
         let parts = learners.map { name in
             let fetching = status.replica(of: move.shard, on: name)?.fetching
             let share = fetching.flatMap { $0.byteCount > 0 ? " \(100 * $0.storedBytes / $0.byteCount) %" : nil }

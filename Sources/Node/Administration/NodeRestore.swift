@@ -38,7 +38,8 @@ package struct NodeRestore {
     }
 
     private func restore(_ item: RestorePlan.Item) throws(StorageError) {
-        let replica = try ReplicaDirectory(nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard))
+        let replica = try ReplicaDirectory(
+            nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard), makesWitness: item.shard.witnesses.contains(node.id))
         let origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
         say("\(item.shard.name): as of slot \(origin.slot)")
     }

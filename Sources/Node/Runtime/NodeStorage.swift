@@ -97,11 +97,12 @@ final class NodeStorage: Sendable {
 
     private static func open(
         _ ordinal: Int, _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription, _ queues: StorageThreads.Queues,
-        _ mailboxes: [StorageMailbox], _ log: Logger
+        _ mailboxes: [StorageMailbox], _ log: Logger, isWitness: Bool? = nil
     ) throws(StorageError) -> Replica {
         let shard = cluster.shards[ordinal]
         let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
-        let files = try ReplicaDirectory(nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard)).open(
+        let isWitness = isWitness ?? shard.witnesses.contains(node.id)
+        let files = try ReplicaDirectory(nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), makesWitness: isWitness).open(
             ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
             snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailboxes, log), nodeNames: nodeNames,
             medium: .operatingSystem(limits: StorageLimits(cluster.settings)),
@@ -120,13 +121,13 @@ final class NodeStorage: Sendable {
     // MARK: While the node runs
 
     /// Opens an empty replica. Calls `completion` on another thread.
-    func addReplica(ofShard ordinal: Int, completion: @escaping @Sendable (Result<OpenReplica, StorageError>) -> Void) {
+    func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping @Sendable (Result<OpenReplica, StorageError>) -> Void) {
         changes.async { [self] in
             let queues = threads.makeQueues()
             completion(
                 Result { () throws(StorageError) in
                     do throws(StorageError) {
-                        let replica = try Self.open(ordinal, directory, cluster, node, queues, mailboxes, log)
+                        let replica = try Self.open(ordinal, directory, cluster, node, queues, mailboxes, log, isWitness: isWitness)
                         replicas.withLock { $0[ordinal] = replica }
                         return replica.files
                     } catch {

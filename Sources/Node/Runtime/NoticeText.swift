@@ -85,6 +85,7 @@ enum NoticeText {
             case .isTooOld(let level): "its release does not know feature level \(level): upgrade it to \(level.release) first"
             case .changeUnderWay: "another change of members is under way"
             case .hasNoRoom: "too many slots are open: ask again"
+            case .tooManyWitnesses: "the witnesses alone would be a majority"
             case .levelIsTooLow: "some member runs an older release: upgrade all nodes first"
             }
         }
@@ -117,6 +118,7 @@ enum NoticeText {
         case .logTooLarge(let node, let slot):
             "the log has reached log-bytes, and \(name(node)), which needs it from slot \(slot) on, has to take a newer snapshot"
         case .joined: "this replica has got a place in its group"
+        case .tooManyWitnesses: "most replicas were made as witnesses: start the nodes with one cluster file and empty directories"
         case .differsInOrigin(let node): "\(name(node)) began with another backup, or with none: they are not born together"
         }
     }

@@ -121,15 +121,16 @@ final class ShardHost {
 }
 
 extension ShardHost: NodeHost {
-    func addReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+    func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void) {
         guard shards.owns(ordinal) else {
             return shards.ask(
-                shards.owners[ordinal], { $0.router?.host?.addReplica(ofShard: ordinal, completion: $1) }, completion: completion)
+                shards.owners[ordinal], { $0.router?.host?.addReplica(ofShard: ordinal, isWitness: isWitness, completion: $1) },
+                completion: completion)
         }
         guard shards.server(ordinal) == nil else { return completion(.done) }
         guard begin(ordinal, completion) else { return }
         let this = NIOLoopBound(self, eventLoop: eventLoop)
-        storage.addReplica(ofShard: ordinal) { [eventLoop] result in
+        storage.addReplica(ofShard: ordinal, isWitness: isWitness) { [eventLoop] result in
             eventLoop.execute { this.value.added(ordinal, result) }
         }
     }

@@ -66,7 +66,7 @@ extension ClusterStatus {
             case "unborn": "waits for \(shard.waitingFor.joined(separator: ", "))"
             case "stranger" where shard.olderCopy != nil: "older copy: does not vote"
             case "stranger": hasPlace(node.name, name) ? "stranger: does not vote" : "spare: does not vote"
-            default: isLearner(node.name, shard) ? "learner" : shard.role
+            default: isLearner(node.name, shard) ? "learner" : shard.hasKeys ? shard.role : "witness"
             }
         let marks = [shard.fetching.map(text), shard.hasRoom == false ? "no room" : nil].compactMap { $0 }
         let lines = [

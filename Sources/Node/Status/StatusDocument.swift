@@ -92,6 +92,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var olderCopy: String?
         /// Filled in by the leader: keys that move to other shards, or have moved.
         package var keyMoves: [KeyMove]?
+        /// True if this replica votes and keeps the log, and has no keys. Nil otherwise.
+        package var isWitness: Bool?
     }
 
     package struct KeyMove: Codable, Hashable, Sendable {

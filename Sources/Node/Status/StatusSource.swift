@@ -136,7 +136,7 @@ final class StatusSource: NodeDescriber {
                     lag: report.chosenUpTo.rawValue - acknowledged.rawValue)
             }, featureLevel: report.level.rawValue, alpha: report.alpha, isDispensable: report.isDispensable,
             olderCopy: report.olderCopy.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
-            keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove))
+            keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil)
     }
 
     private func keyMove(_ progress: KeyMoveProgress) -> StatusDocument.KeyMove {

@@ -140,7 +140,7 @@ struct AppliedTable: ~Copyable {
         for slotted in entries {
             if isFull { break }
             invariant(slotted.slot == state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
-            if case .command(let bytes) = slotted.entry.content {
+            if case .command(let bytes) = slotted.entry.content, !state.incarnation.isWitness {
                 outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
             }
             state.appliedUpTo = slotted.slot
