@@ -14,7 +14,7 @@ package enum AdministrationRequest: Hashable, Sendable {
     /// Changes which nodes have replicas of a shard; answered by `done` while the leader works on it, and once it is done.
     case setMembers(shard: String, nodes: [String])
     /// Makes an empty replica on this node. It waits until the group takes it in.
-    case addReplica(shard: String)
+    case addReplica(shard: String, isWitness: Bool = false)
     /// Deletes this node's replica, if the group does without it.
     case removeReplica(shard: String)
     /// Moves the keys of a shard there from the one that has had them. Answered by `done` once they are there, and by `progress` until then.
@@ -36,7 +36,7 @@ package enum ShardTask: Hashable, Sendable {
 /// What an operator can change of a node while it runs. Each completion is called once, on the caller's thread.
 package protocol NodeHost: AnyObject {
     /// `ordinal` is the shard's place in the cluster.
-    func addReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
+    func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func takeClusterFile(_ text: String, completion: @escaping (AdministrationReply) -> Void)
 }
@@ -74,7 +74,8 @@ extension Router {
                 }
                 administer(source, cluster.shards[source].name, .giveKeys(to: id), completion)
             }
-        case .addReplica(let shard): withOrdinal(of: shard, completion) { host?.addReplica(ofShard: $0, completion: completion) }
+        case .addReplica(let shard, let isWitness):
+            withOrdinal(of: shard, completion) { host?.addReplica(ofShard: $0, isWitness: isWitness, completion: completion) }
         case .takeClusterFile(let text): host?.takeClusterFile(text, completion: completion)
         case .removeReplica(let shard): withOrdinal(of: shard, completion) { host?.removeReplica(ofShard: $0, completion: completion) }
         }

@@ -256,6 +256,7 @@ final class Replica {
                 answer(.applied(command, isLeader: isLeader))
             }
         case .hashed(let hash):
+            guard !group.isWitness else { return }
             tableHash = hash
             requests.append(.tellHash(hash))
         case .roomChanged(let hasRoom):
@@ -286,9 +287,10 @@ final class Replica {
     /// Answered by `StorageEvent.rowsHashed`.
     func hashRows(at slot: Slot) { table.hashRows(at: slot) }
 
-    var electorate: Electorate? {
-        group.configuration.map { Electorate(voters: $0.members.filter(\.isVoter).map(\.node), quorum: $0.quorum) }
-    }
+    var electorate: Electorate? { group.configuration.map { Electorate($0.members) } }
+
+    /// Witnesses have clocks, but no tables to compare.
+    var tableElectorate: Electorate? { group.configuration.map { Electorate($0.members.filter { !$0.isWitness }) } }
 
     // MARK: The turn
 
@@ -437,12 +439,14 @@ final class Replica {
         // To a new leader nothing is acknowledged that somebody lacks who waits for a snapshot.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
         let upTo = compaction.upTo(durable: slot, chosen: status.chosenUpTo, needed: needed, hasRoom: hasRoom)
-        compactedUpTo = max(compactedUpTo, upTo)
+        compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
         ledger.compact(upTo: compactedUpTo, durableUpTo: slot)
     }
 
     /// Rows for a peer; or, where it lacks more than a snapshot would be, word that they are not to be had.
     private func serve(_ request: LogRequest) {
+        // A peer that awaits a snapshot would not take the log from a witness, if this replica failed.
+        guard !group.hasWitnesses else { return readLedger(request) }
         switch catchUpCost.choice(from: request.from, through: status.chosenUpTo) {
         case .log: readLedger(request)
         case .logWhileWeighing:

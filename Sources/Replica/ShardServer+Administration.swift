@@ -51,6 +51,12 @@ extension ShardServer {
         if refusedReaders.insert(node).inserted { onProblem(.tooOldForSnapshot(node)) }
     }
 
+    func sendLogStart(atLeast slot: Slot, to witness: NodeID) {
+        let isLogFull = overtakenPeers.remove(witness) != nil
+        let start = replica.group.logStart(for: witness, atLeast: slot, isLogFull: isLogFull)
+        loopback.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: witness)
+    }
+
     // MARK: Table hashes
 
     /// Sends the hash to the leader, which may be this replica.
@@ -60,7 +66,7 @@ extension ShardServer {
     }
 
     func vote(_ hash: TableHash, from node: NodeID) {
-        guard replica.group.leads != nil, let electorate = replica.electorate else { return }
+        guard replica.group.leads != nil, let electorate = replica.tableElectorate else { return }
         let result = hashVotes.heard(hash, from: node, electorate, at: timing.now)
         for node in result.differing { onProblem(.differs(node, at: hash.slot)) }
         guard let agreement = result.agreement else { return }
@@ -85,7 +91,7 @@ extension ShardServer {
 
     /// Answers a peer that compares a snapshot. Beyond a few open questions this replica ignores new ones; the peer asks again.
     func hashRows(at slot: Slot, for node: NodeID) {
-        guard rowsHashAskers.count < Self.rowsHashAskersMax else { return }
+        guard !isWitness, rowsHashAskers.count < Self.rowsHashAskersMax else { return }
         rowsHashAskers.append(node)
         replica.hashRows(at: slot)
     }
@@ -111,6 +117,15 @@ package enum ShardProblem: Hashable, Sendable {
     case tooOldForSnapshot(NodeID)
 }
 
+extension SnapshotChunk {
+    fileprivate init(_ start: LogStart) {
+        let bytes = start.bytes
+        var hash = ChecksumStream()
+        hash.add(bytes)
+        self.init(slot: start.slot.rawValue, byteCount: UInt64(bytes.count), hash: hash.checksum, offset: 0, bytes: bytes)
+    }
+}
+
 extension Notice {
     /// Why a change of members was refused; nil for all other notices.
     fileprivate var refusalOfChange: AdministrationReply? {
@@ -119,7 +134,8 @@ extension Notice {
         case .replacement(_, .proposed), .membersWanted(_, nil), .changesMembers, .waitingFor, .groupBootstrapped, .isNotMember,
             .isCandidate, .leads, .steppedDown, .follows,
             .handsOver,
-            .reachesMore, .raisesLevel, .promotes, .awaitsSnapshot, .snapshotInstalled, .logTooLarge, .joined, .differsInOrigin:
+            .reachesMore, .raisesLevel, .promotes, .awaitsSnapshot, .snapshotInstalled, .logTooLarge, .joined, .differsInOrigin,
+            .tooManyWitnesses:
             nil
         }
     }
@@ -139,6 +155,7 @@ extension AdministrationReply {
                 .error(
                     "that node runs a release that does not know this group's feature level \(level): upgrade it to \(level.release) first")
             case .changeUnderWay: .busy("another change of members, or an upgrade of the group, is under way; try again")
+            case .tooManyWitnesses: .error("the witnesses alone would be a majority: the shard needs another full replica first")
             case .hasNoRoom: .busy("too many slots are open; try again")
             case .levelIsTooLow: .busy("not every node runs this release yet, or the shard's leader has not heard so; try again")
             }

@@ -31,8 +31,8 @@ package final class ShardServer {
         }
 
         var firstMembers: [NodeID] { shard.nodes ?? nodes }
-        /// The other nodes, those that should have replicas first.
-        var peers: [NodeID] { (firstMembers + otherNodes).filter { $0 != node } }
+        /// The other nodes, those that should have full replicas first.
+        var peers: [NodeID] { (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + otherNodes).filter { $0 != node } }
         /// The nodes that are not to have a replica.
         var otherNodes: [NodeID] { shard.nodes.map { members in nodes.filter { !members.contains($0) } } ?? [] }
     }
@@ -42,6 +42,8 @@ package final class ShardServer {
 
     package let settings: Settings
     let replica: Replica
+    /// The ledger decides this, not the cluster file.
+    let isWitness: Bool
     let clients: ShardClients
     private let procedurePort: (any ProcedurePort)?
     /// Nil before the first procedure that this node has to carry out.
@@ -59,6 +61,8 @@ package final class ShardServer {
     var rowsHashAskers: Deque<NodeID> = []
     /// Nodes that were refused a snapshot because their program can't read it. Each is reported once.
     var refusedReaders: Set<NodeID> = []
+    /// Nodes that have asked for rows which the log had to give up for its size.
+    var overtakenPeers: Set<NodeID> = []
     let loopback: Loopback
     let timing: any TimingPort
     /// The client or the replica is handling something. A command that arrives now was issued by one of their completions.
@@ -91,6 +95,7 @@ package final class ShardServer {
         elections: ElectionTurns = ElectionTurns(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
         procedurePort = procedures
+        isWitness = recovered.identity.incarnation.isWitness
         early = EarlyCommands(timing: timing, waitingMax: settings.limits.writesMax, timeMax: settings.cluster.requestTimeout)
         self.settings = settings
         self.timing = timing
@@ -111,12 +116,13 @@ package final class ShardServer {
             send: { network.send($0, shard: shard) }, flush: { network.flush() }, answer: { loopback.answer?($0) })
         clients = ShardClients(settings, timing) { loopback.send($0, to: $1) }
         self.snapshots = SnapshotExchange(
-            node: settings.node, others: settings.peers, supportedLevel: settings.group.supportedLevel, port: snapshots, timing: timing,
+            node: settings.node, others: settings.peers, supportedLevel: settings.group.supportedLevel, isWitness: isWitness,
+            port: snapshots, timing: timing,
             send: { loopback.send($0, to: $1) })
         loopback.answer = { [unowned self] in answer($0) }
         clients.onChanges = { [unowned self] in onChanges($0) }
         self.snapshots.electorate = { [unowned self] in
-            replica.status.level >= .replicatedSettings ? replica.electorate : nil
+            replica.status.level >= .replicatedSettings ? replica.tableElectorate : nil
         }
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
         timing.requestTurn()
@@ -180,6 +186,7 @@ package final class ShardServer {
         case .leads: break
         case .changesWanted: watch(for: node)
         case .changes(let number, let changes): clients.heard(number, changes, from: node)
+        case .snapshotWanted(let request) where request.isOfWitness: sendLogStart(atLeast: Slot(request.atLeast), to: node)
         case .snapshotWanted(let request) where request.supportedLevel < settings.group.supportedLevel.rawValue:
             refuseSnapshot(to: node)
         case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshots.received(message, from: node)
@@ -246,6 +253,7 @@ package final class ShardServer {
             switch request {
             case .notice(let notice):
                 if case .leads = notice { for node in settings.otherNodes { loopback.send(.leads, to: node) } }
+                if case .logTooLarge(let node, _) = notice { overtakenPeers.insert(node) }
                 onNotice(notice)
             case .snapshot(let need): snapshots.wanted(need, leader: replica.status.leader)
             case .weighing(let slot): snapshots.weigh(atLeast: slot)
@@ -284,7 +292,7 @@ package final class ShardServer {
         }
         // Nobody tells a replica without a place how old its table is. The leader's answer is newer in any case.
         let isOutside = !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
-        if case .query(let query) = command, isLocal, !isOutside {
+        if case .query(let query) = command, isLocal, !isOutside, !isWitness {
             replica.read(query, for: .local(localReads.append(completion), isStaleAllowed: true))
         } else {
             clients.execute(command, completion: completion)
@@ -383,11 +391,13 @@ package final class ShardServer {
     package func reportChanges(_ isWanted: Bool) {
         reportsChanges = isWanted
         followInterest()
+        // A quiescent witness has no other reason to wake, and has to ask a peer for the changes.
+        if isWitness { timing.requestTurn() }
     }
 
     /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.
     private func watch(for node: NodeID) {
-        guard replica.status.isMember else { return }
+        guard appliesCommands else { return }
         let isNew = watchers.add(node, firstNumber: timing.random(), at: timing.now)
         followInterest()
         guard isNew else { return watchers.answer(to: node).map { loopback.send($0, to: node) } ?? () }
@@ -396,8 +406,10 @@ package final class ShardServer {
         }
     }
 
+    private var appliesCommands: Bool { replica.status.isMember && !isWitness }
+
     func followInterest() {
-        clients.watchChanges(reportsChanges && !replica.status.isMember)
+        clients.watchChanges(reportsChanges && !appliesCommands)
         let isWanted = reportsChanges || turns?.isNeeded ?? false || !watchers.isEmpty || senders.needsChanges
         guard isWanted != isReporting else { return }
         isReporting = isWanted

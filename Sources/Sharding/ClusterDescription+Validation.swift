@@ -59,6 +59,7 @@ extension ClusterDescription {
                 throw ClusterProblem(field: field + ".leader", text: "there is no such node")
             }
             try validateReplicas(of: shard, field)
+            try validateWitnesses(of: shard, field)
             try validateSource(of: shard, field)
         }
     }
@@ -73,6 +74,17 @@ extension ClusterDescription {
         guard let leader = shard.preferredLeader, !replicas.contains(leader) else { return }
         throw ClusterProblem(
             field: field + ".leader", text: "\(node(leader)?.name ?? "it") has no replica of the shard; name a node that has")
+    }
+
+    private func validateWitnesses(of shard: ShardDescription, _ field: String) throws(ClusterProblem) {
+        let count = nodes(of: shard).count
+        guard shard.witnesses.count * 2 < count else {
+            throw ClusterProblem(
+                field: field + ".witnesses",
+                text: "\(shard.witnesses.count) of \(count) replicas would have no keys: fewer than half may be witnesses")
+        }
+        guard let leader = shard.preferredLeader, shard.witnesses.contains(leader) else { return }
+        throw ClusterProblem(field: field + ".leader", text: "a witness has no keys, and never leads: name another node")
     }
 
     /// A scan goes through the shards in the order of their keys. Keys that move forwards meanwhile are still met.

@@ -70,11 +70,17 @@ package struct ShardDescription: Hashable, Sendable {
     package let preferredLeader: NodeID?
     /// Where the cluster file places its replicas, ascending. Nil means on every node.
     package let nodes: [NodeID]?
+    /// Those of its nodes that are to vote and keep the log, without rows. Ascending. A replica that exists stays what it was made as.
+    package let witnesses: [NodeID]
     /// The shard that has these keys until `decree apply` has moved them. Nil where the keys have always belonged here.
     package let source: ShardID?
 
-    package init(id: ShardID, name: String, keys: KeyRange, preferredLeader: NodeID?, nodes: [NodeID]? = nil, source: ShardID? = nil) {
+    package init(
+        id: ShardID, name: String, keys: KeyRange, preferredLeader: NodeID?, nodes: [NodeID]? = nil, source: ShardID? = nil,
+        witnesses: [NodeID] = []
+    ) {
         self.source = source
+        self.witnesses = witnesses
         self.id = id
         self.name = name
         self.keys = keys

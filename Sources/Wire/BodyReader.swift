@@ -42,6 +42,13 @@ struct BodyReader {
         }
     }
 
+    /// Two flags in one byte, the first in its lowest bit.
+    mutating func flags() throws(WireError) -> (Bool, Bool) {
+        let bits = try integer(as: UInt8.self)
+        guard bits < 4 else { throw .malformed("more than two flags") }
+        return (bits & 1 != 0, bits & 2 != 0)
+    }
+
     /// The number of items that follow. Each has at least `itemSize` bytes.
     mutating func count(itemSize: Int) throws(WireError) -> Int {
         let count = Int(try integer(as: UInt32.self))
@@ -81,6 +88,8 @@ extension ByteBuffer {
     mutating func writeLittle(_ number: some FixedWidthInteger) { writeInteger(number, endianness: .little) }
 
     mutating func writeFlag(_ flag: Bool) { writeInteger(flag ? 1 : 0 as UInt8) }
+
+    mutating func writeFlags(_ first: Bool, _ second: Bool) { writeInteger((first ? 1 : 0) | (second ? 2 : 0), as: UInt8.self) }
 
     mutating func writeByteString(_ string: [UInt8]) {
         writeLittle(UInt32(string.count))

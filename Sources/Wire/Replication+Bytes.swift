@@ -41,15 +41,21 @@ extension Heartbeat {
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
         answeredProbe.writeOptional(to: &bytes)
-        if version > WireVersion.first { quiescenceOffer.writeOptional(to: &bytes) }
+        guard version > WireVersion.first else { return }
+        bytes.writeFlags(quiescenceOffer != nil, storedByAll != nil)
+        quiescenceOffer?.write(to: &bytes)
+        storedByAll?.write(to: &bytes)
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
+        let (ballot, first, chosenUpTo) = (try Ballot(from: &reader), try Slot(from: &reader), try Slot(from: &reader))
+        let (sentAt, lease) = (try Instant(from: &reader), try TimeSpan(from: &reader))
+        let (acknowledged, probe) = (try Acknowledgement(from: &reader), try Instant?.readOptional(from: &reader))
+        let (hasOffer, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(
-            ballot: try Ballot(from: &reader), ballotFirst: try Slot(from: &reader), chosenUpTo: try Slot(from: &reader),
-            sentAt: try Instant(from: &reader), lease: try TimeSpan(from: &reader), lastAcknowledged: try Acknowledgement(from: &reader),
-            answeredProbe: try Instant?.readOptional(from: &reader),
-            quiescenceOffer: reader.version > WireVersion.first ? try GroupTicket?.readOptional(from: &reader) : nil)
+            ballot: ballot, ballotFirst: first, chosenUpTo: chosenUpTo, sentAt: sentAt, lease: lease, lastAcknowledged: acknowledged,
+            answeredProbe: probe, quiescenceOffer: hasOffer ? try GroupTicket(from: &reader) : nil,
+            storedByAll: hasStored ? try Slot(from: &reader) : nil)
     }
 }
 
@@ -65,16 +71,20 @@ extension HeartbeatReply {
         supportedLevel.write(to: &bytes, version: version)
         guard version > WireVersion.first else { return }
         bytes.writeLittle(reach)
-        bytes.writeFlag(isQuiescent)
+        bytes.writeFlags(isQuiescent, storedUpTo != nil)
+        storedUpTo?.write(to: &bytes)
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
+        let (ballot, sentAt, acknowledgement) = (try Ballot(from: &reader), try Instant(from: &reader), try Acknowledgement(from: &reader))
+        let (chosenUpTo, appliedUpTo, probe) = (try Slot(from: &reader), try Slot(from: &reader), try Instant(from: &reader))
+        let (hasRoom, level) = (try reader.flag(), try FeatureLevel(from: &reader))
+        let reach: UInt8 = reader.version > WireVersion.first ? try reader.integer() : 0
+        let (isQuiescent, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(
-            ballot: try Ballot(from: &reader), sentAt: try Instant(from: &reader), acknowledgement: try Acknowledgement(from: &reader),
-            chosenUpTo: try Slot(from: &reader), appliedUpTo: try Slot(from: &reader), probe: try Instant(from: &reader),
-            hasRoom: try reader.flag(), supportedLevel: try FeatureLevel(from: &reader),
-            reach: reader.version > WireVersion.first ? try reader.integer() : 0,
-            isQuiescent: reader.version > WireVersion.first ? try reader.flag() : false)
+            ballot: ballot, sentAt: sentAt, acknowledgement: acknowledgement, chosenUpTo: chosenUpTo, appliedUpTo: appliedUpTo,
+            probe: probe, hasRoom: hasRoom, supportedLevel: level, reach: reach, isQuiescent: isQuiescent,
+            storedUpTo: hasStored ? try Slot(from: &reader) : nil)
     }
 }
 

@@ -11,6 +11,7 @@ import Paxos
 ///     answer        token u64, then the byte form of `Outcome` to the section's end
 ///     queryRefused  token u64, then as in refused
 ///     snapshotWanted       at least u64, slot u64, offset u64, and from version 4 on the feature level that the sender supports u16
+///     logStartWanted       the same from a witness; it exists from version 4 on
 ///     snapshotChunk        slot u64, bytes of the whole u64, hash of the whole u64, offset u64, then the piece to the section's end
 ///     snapshotUnavailable  nothing
 ///     tableHash            slot u64, hash u64, and from version 4 on whether the table is a copy u8
@@ -39,6 +40,7 @@ enum ServiceKind: UInt8 {
     case leads = 46
     case changesWanted = 47
     case changes = 48
+    case logStartWanted = 49
 }
 
 extension ServiceMessage {
@@ -50,7 +52,7 @@ extension ServiceMessage {
         case .query: .query
         case .answer: .answer
         case .queryRefused: .queryRefused
-        case .snapshotWanted: .snapshotWanted
+        case .snapshotWanted(let request): request.isOfWitness ? .logStartWanted : .snapshotWanted
         case .snapshotChunk: .snapshotChunk
         case .snapshotUnavailable: .snapshotUnavailable
         case .tableHash: .tableHash
@@ -120,12 +122,14 @@ extension ServiceMessage {
         case .query: self = .query(token: try reader.integer(), try Query(restOf: &reader))
         case .answer: self = .answer(token: try reader.integer(), try Outcome(restOf: &reader))
         case .queryRefused: self = .queryRefused(token: try reader.integer(), try Refusal(from: &reader))
-        case .snapshotWanted:
+        case .snapshotWanted, .logStartWanted:
             let (atLeast, slot, offset) = (try reader.number(), try reader.number(), try reader.number())
             // Two new nodes also speak version 3 between a reconnect and the next hello, so the level is that of the last hello. An older
             // program refuses the snapshot by itself.
             let level = reader.version > WireVersion.first ? try FeatureLevel(from: &reader) : reader.senderLevel
-            self = .snapshotWanted(SnapshotRequest(atLeast: atLeast, slot: slot, offset: offset, supportedLevel: level.rawValue))
+            self = .snapshotWanted(
+                SnapshotRequest(
+                    atLeast: atLeast, slot: slot, offset: offset, supportedLevel: level.rawValue, isOfWitness: kind == .logStartWanted))
         case .snapshotChunk:
             self = .snapshotChunk(
                 SnapshotChunk(

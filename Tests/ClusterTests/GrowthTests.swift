@@ -137,7 +137,7 @@ extension Cluster {
     }
 
     /// A node tells its clients of changes, whether it has a replica or not.
-    fileprivate func expectNews(of key: String, at node: Node, from writer: Node) throws {
+    func expectNews(of key: String, at node: Node, from writer: Node) throws {
         var listener = try RESPClient(node.client, seconds: 5)
         expect(try listener.ask(["CONFIG", "SET", "notify-keyspace-events", "KEA"]) == .ok, "the events can't be turned on")
         _ = try listener.ask(["SUBSCRIBE", "__keyspace@0__:\(key)"])

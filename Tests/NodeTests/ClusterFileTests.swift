@@ -290,4 +290,22 @@ import Testing
             #expect("\(error)" == line)
         }
     }
+
+    @Test(arguments: ["", "nodes: [dc1, dc2], ", "nodes: [dc1, dc2, dc3], ", "replicas: 3, "])
+    func aWitnessIsOneOfTheReplicas(placement: String) throws {
+        let cluster = try ClusterFile.parse(Self.good.replacing("leader: dc1", with: placement + "witnesses: [dc3]"), file: "cluster.yaml")
+        #expect(cluster.nodes(of: cluster.shards[0]).map(\.rawValue) == [1, 2, 3])
+        #expect(cluster.shards.map(\.witnesses) == [[NodeID(rawValue: 3)], []])
+    }
+
+    @Test(arguments: [
+        ("[dc2, dc3]", "fewer than half"), ("[dc3], nodes: [dc1]", "fewer than half"), ("[dc3], leader: dc3", "never leads"),
+        ("[dc4]", "no node 'dc4'"), ("[dc3, dc3]", "twice"),
+    ])
+    func wrongWitnessesAreRefused(fields: String, reason: String) {
+        let problem = #expect(throws: ConfigurationProblem.self) {
+            try ClusterFile.parse(Self.good.replacing("leader: dc1", with: "witnesses: " + fields), file: "cluster.yaml")
+        }
+        #expect(problem.map { "\($0)".contains(reason) } == true)
+    }
 }

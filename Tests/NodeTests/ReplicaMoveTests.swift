@@ -11,30 +11,36 @@ import Testing
         var isDispensable = false
         var members: [(String, isVoter: Bool)] = []
         var isPending = false
+        var witnesses: [String] = []
     }
 
     /// The shard is to be on the nodes a, b and c of a, b, c and d.
-    private func steps(_ replicas: [String: Replica]) throws -> [ReplicaMove.Step] {
+    private func steps(_ replicas: [String: Replica]) throws -> [ReplicaMove.Step] { try move(replicas).steps }
+
+    private func move(_ replicas: [String: Replica], witness: String? = nil) throws -> ReplicaMove {
+        let witnesses = witness.map { ", witnesses: [\($0)]" } ?? ""
         let nodes = ["a", "b", "c", "d"]
         let lines = nodes.enumerated().map { "  \($1): { datacenter: D\($0), peer: \"h:\($0 + 1)\", client: \"h:\($0 + 11)\" }\n" }
-        let file = "cluster: demo\nnodes:\n\(lines.joined())shards: { s: { keys: '*', nodes: [a, b, c] } }"
+        let file = "cluster: demo\nnodes:\n\(lines.joined())shards: { s: { keys: '*', nodes: [a, b, c]\(witnesses) } }"
         let cluster = try ClusterFile.parse(file, file: "cluster.yaml")
         let answers = nodes.map { name in
             replicas[name].map { answer(name, $0) } ?? #"{ "name": "\#(name)", "datacenter": "", "client": "", "error": "x" }"#
         }
         let text = #"{ "cluster": "demo", "nodes": [\#(answers.joined(separator: ", "))] }"#
-        return ReplicaMove(cluster.shards[0], of: cluster, try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8))).steps
+        return ReplicaMove(cluster.shards[0], of: cluster, try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8)))
     }
 
     private func answer(_ name: String, _ replica: Replica) -> String {
-        let members = replica.members.map { #"{ "node": "\#($0)", "incarnation": "1", "isVoter": \#($1) }"# }.joined(separator: ", ")
+        func incarnation(_ node: String) -> String { replica.witnesses.contains(node) ? "7769746e00000001" : "1" }
+        let members = replica.members.map { #"{ "node": "\#($0)", "incarnation": "\#(incarnation($0))", "isVoter": \#($1) }"# }.joined(
+            separator: ", ")
         return """
             { "name": "\(name)", "datacenter": "", "client": "", "status": {
               "version": "0.2.0", "cluster": "demo", "node": "\(name)", "datacenter": "D", "processID": 1, "uptimeSeconds": 1, "clients": 0,
               "nodes": [], "shards": [{
                 "name": "s", "keys": "*", "role": "\(replica.role)", "promised": { "round": 1, "node": "a" }, "chosenUpTo": \(replica.chosen),
                 "appliedUpTo": 0, "lastSlot": 0, "incarnation": "1", "boot": 1, "configuration": 1, "voters": [], "waitingFor": [],
-                "holdsLease": false, "isHandingOver": false, "followers": [], "members": [\(members)],
+                "holdsLease": false, "isHandingOver": false, "followers": [], "members": [\(members)], "isWitness": \(replica.witnesses.contains(name)),
                 "isConfigurationPending": \(replica.isPending), "isDispensable": \(replica.isDispensable) }],
               "peers": [], "transport": {
                 "datagramsSent": 0, "datagramsReceived": 0, "datagramBytesSent": 0, "datagramBytesReceived": 0, "streamFramesSent": 0,
@@ -89,5 +95,26 @@ import Testing
 
     @Test func withoutALeaderNothingCanBeDone() throws {
         #expect(try steps(["a": follower]) == [.wait("it has no leader at the moment")])
+    }
+
+    @Test func aReplicaLeavesAndComesBackAsAWitness() throws {
+        var leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
+        func plan(_ third: Replica) throws -> ReplicaMove { try move(["a": leader, "b": follower, "c": third], witness: "c") }
+        #expect(try plan(follower).steps == [.setMembers(leader: "a")])
+        #expect(try plan(follower).next == ["a", "b"])
+        leader.members = voters("a", "b")
+        #expect(try plan(Replica(role: "follower", isDispensable: true)).steps == [.removeReplica(on: "c")])
+        #expect(try plan(Replica()).steps == [.addWitness(on: "c")])
+        let witness = Replica(role: "follower", witnesses: ["c"])
+        #expect(try plan(witness).steps == [.setMembers(leader: "a")])
+        (leader.members, leader.witnesses) = (voters("a", "b", "c"), ["c"])
+        #expect(try plan(witness).steps == [])
+    }
+
+    @Test func aWitnessBecomesFullBeforeAFullReplicaGoes() throws {
+        var leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"), witnesses: ["c"])
+        #expect(try move(["a": leader, "b": follower], witness: "b").next == ["a", "b"])
+        leader.members = voters("a", "b")
+        #expect(try move(["a": leader, "b": follower], witness: "b").next == ["a", "c"])
     }
 }

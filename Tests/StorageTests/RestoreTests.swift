@@ -111,4 +111,28 @@ import Testing
         #expect(found.first?.severity == .repairable)
         #expect(found.contains { $0.line.contains(line) }, "\(found)")
     }
+
+    @Test func aWitnessHasNoRowsAndItsTableIsNoSnapshot() throws {
+        let (file, witness, full, other) = (try backup(), Replicas(), Replicas(), Replicas())
+        let place = try ReplicaDirectory(nodeDirectory: witness.directory.path, owner: witness.owner, makesWitness: true)
+        let origin = try ReplicaRestore.restore(file, to: place, random: { 1 })
+        #expect(try ReplicaRestore.restore(file, to: directory(full), random: { 2 }) == origin)
+        // This opens it as a node does whose cluster file names no witness.
+        let recorder = Recorder()
+        let replica = try witness.open(recorder)
+        #expect(replica.state.identity.incarnation.isWitness && replica.appliedUpTo == Slot(20))
+        let later = Array(log(through: 30).dropFirst(20))
+        replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: later, chosenUpTo: Slot(30)))
+        replica.table.apply(later)
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        #expect(recorder.seen.offers == [nil])
+        replica.close()
+        #expect(try shell(witness.tablePath(), "SELECT applied_up_to, key_count FROM state") == "30|0")
+        let findings = LedgerVerification.findings(inReplica: witness.path) + TableVerification.findings(inReplica: witness.path)
+        #expect(findings.map(\.severity) == [.sound, .sound], "\(findings)")
+        let error = #expect(throws: StorageError.self) {
+            try ReplicaRestore.restore(witness.tablePath(), to: directory(other), random: { 3 })
+        }
+        #expect(error?.description.contains("the table of a witness") == true)
+    }
 }

@@ -110,12 +110,13 @@ struct MessageMaker {
                 Heartbeat(
                     ballot: ballot(), ballotFirst: slot(), chosenUpTo: slot(), sentAt: instant(), lease: lease,
                     lastAcknowledged: acknowledgement(), answeredProbe: coin() ? instant() : nil,
-                    quiescenceOffer: version > 3 && coin() ? GroupTicket(process: word(), number: UInt16(count(1023))) : nil)),
+                    quiescenceOffer: version > 3 && coin() ? GroupTicket(process: word(), number: UInt16(count(1023))) : nil,
+                    storedByAll: version > 3 && coin() ? slot() : nil)),
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: ballot(), sentAt: instant(), acknowledgement: acknowledgement(), chosenUpTo: slot(), appliedUpTo: slot(),
                     probe: instant(), hasRoom: coin(), supportedLevel: level(), reach: version > 3 ? UInt8(count(9)) : 0,
-                    isQuiescent: version > 3 && coin())),
+                    isQuiescent: version > 3 && coin(), storedUpTo: version > 3 && coin() ? slot() : nil)),
             .fetch(Fetch(from: slot(), through: slot(), runs: version > 3 ? UInt16(count(9)) : 1)),
             .chosenEntries(
                 ChosenEntries(
@@ -146,6 +147,7 @@ struct MessageMaker {
             .changes(number: word(), nil), .changes(number: word(), KeyChanges(isAnew: coin())),
             .changes(number: word(), KeyChanges([KeyChange(key: bytes(9), events: [.set, .expire]), KeyChange(key: [], events: [])])),
             .snapshotWanted(SnapshotRequest(atLeast: number(), slot: number(), offset: number(), supportedLevel: level().rawValue)),
+            .snapshotWanted(SnapshotRequest(atLeast: number(), slot: 0, offset: 0, supportedLevel: level().rawValue, isOfWitness: true)),
             .snapshotChunk(
                 SnapshotChunk(slot: number(), byteCount: number(), hash: word(), offset: number(), bytes: bytes(40))),
         ]

@@ -58,10 +58,10 @@ package struct ClusterBackup {
         say("\(out) is whole: \(manifest.shards.count) shards")
     }
 
-    /// Copies the shard from the node that was named, or else from another one that has a replica. That node's table must hold everything that
+    /// Copies the shard from the node that was named, or else from another one that has a full replica. That node's table must hold everything that
     /// was chosen when the backup began.
     private func copy(_ shard: StatusDocument.Shard, to path: String, _ status: ClusterStatus) throws(ExitFailure) -> BackupManifest.Shard {
-        let hosts = status.nodes.filter { $0.status?.shards.contains { $0.name == shard.name && $0.hasReplica } ?? false }.map(\.client)
+        let hosts = status.nodes.filter { $0.status?.shards.contains { $0.name == shard.name && $0.hasKeys } ?? false }.map(\.client)
         let chosen = status.chosenMax(shard.name)
         var reasons: [String] = []
         for client in hosts.filter({ $0 == access.endpoint }) + hosts.filter({ $0 != access.endpoint }) {

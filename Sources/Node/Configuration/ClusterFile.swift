@@ -13,6 +13,7 @@ import Yams
 ///
 /// A node that has been taken out leaves `dc1: removed`.
 /// A shard may have `nodes: [NAME, …]` or `replicas: COUNT`, and the file `replicas: COUNT` for all shards that say neither.
+/// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows.
 /// With `from: SHARD`, a shard gets its keys from another one.
 /// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum`, `transport: udp|tcp`,
 /// `request-timeout: 5s`, `staleness: 5s`,
@@ -78,11 +79,14 @@ package enum ClusterFile {
             throw fields.problem("keys", "\(error)")
         }
         let leader = try fields.optionalText("leader").map { name throws(ConfigurationProblem) in try node(name, "leader", fields, nodes) }
-        let places = try replicas(from: &fields, nodes: nodes, leader: leader, usualReplicas: usualReplicas, &placement)
+        let witnesses = try list("witnesses", &fields, nodes) ?? []
+        let places = try replicas(
+            from: &fields, nodes: nodes, leader: leader, witnesses: witnesses, usualReplicas: usualReplicas, &placement)
         let source = try fields.optionalText("from").map { ShardID(name: $0) }
         try fields.refuseOthers()
         return ShardDescription(
-            id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: places, source: source)
+            id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: places, source: source,
+            witnesses: witnesses)
     }
 
     private static func node(
@@ -95,27 +99,37 @@ package enum ClusterFile {
         return node.id
     }
 
-    /// The nodes of a shard's replicas. Nil where it has one on every node.
-    private static func replicas(
-        from fields: inout YAMLFields, nodes: [NodeDescription], leader: NodeID?, usualReplicas: Int?, _ placement: inout ReplicaPlacement
-    ) throws(ConfigurationProblem) -> [NodeID]? {
-        let names = try fields.optionalList("nodes")
-        let count = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
-        if let names {
-            guard count == nil else { throw fields.problem("replicas", "the shard names its nodes already: keep one of the two") }
-            var places: Set<NodeID> = []
-            for name in names {
-                guard places.insert(try node(name, "nodes", fields, nodes)).inserted else {
-                    throw fields.problem("nodes", "'\(name)' stands there twice: a node has one replica of a shard")
-                }
+    /// Ascending. Nil without the field.
+    private static func list(_ field: String, _ fields: inout YAMLFields, _ nodes: [NodeDescription]) throws(ConfigurationProblem)
+        -> [NodeID]?
+    {
+        guard let names = try fields.optionalList(field) else { return nil }
+        var places: Set<NodeID> = []
+        for name in names {
+            guard places.insert(try node(name, field, fields, nodes)).inserted else {
+                throw fields.problem(field, "'\(name)' stands there twice: a node has one replica of a shard")
             }
-            placement.note(places.sorted())
-            return places.sorted()
+        }
+        return places.sorted()
+    }
+
+    /// The nodes of a shard's replicas, witnesses included. Nil where it has one on every node.
+    private static func replicas(
+        from fields: inout YAMLFields, nodes: [NodeDescription], leader: NodeID?, witnesses: [NodeID], usualReplicas: Int?,
+        _ placement: inout ReplicaPlacement
+    ) throws(ConfigurationProblem) -> [NodeID]? {
+        let named = try list("nodes", &fields, nodes)
+        let count = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
+        if let named {
+            guard count == nil else { throw fields.problem("replicas", "the shard names its nodes already: keep one of the two") }
+            let places = Set(named + witnesses).sorted()
+            placement.note(places)
+            return places
         }
         guard let wanted = count ?? usualReplicas else { return nil }
         guard wanted <= nodes.count else {
             throw fields.problem("replicas", "there are only \(nodes.count) nodes for \(wanted) replicas")
         }
-        return placement.choose(wanted, leader: leader)
+        return placement.choose(wanted, leader: leader, witnesses: witnesses)
     }
 }

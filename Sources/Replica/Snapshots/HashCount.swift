@@ -43,4 +43,9 @@ package struct Electorate: Hashable, Sendable {
         self.voters = voters
         self.quorum = quorum
     }
+
+    init(_ members: [Configuration.Member]) {
+        voters = members.filter(\.isVoter).map(\.node)
+        quorum = voters.count / 2 + 1
+    }
 }

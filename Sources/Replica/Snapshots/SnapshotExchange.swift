@@ -39,10 +39,10 @@ final class SnapshotExchange {
     }
 
     init(
-        node: NodeID, others: [NodeID], supportedLevel: FeatureLevel, port: any SnapshotPort, timing: any TimingPort,
+        node: NodeID, others: [NodeID], supportedLevel: FeatureLevel, isWitness: Bool, port: any SnapshotPort, timing: any TimingPort,
         send: @escaping (ServiceMessage, NodeID) -> Void
     ) {
-        fetch = SnapshotFetch(supportedLevel: supportedLevel)
+        fetch = SnapshotFetch(supportedLevel: supportedLevel, isWitness: isWitness)
         self.node = node
         self.others = others
         self.port = port

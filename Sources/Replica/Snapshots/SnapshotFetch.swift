@@ -37,6 +37,8 @@ package struct SnapshotFetch: Hashable {
     package private(set) var need: SnapshotNeed?
     /// The level that this program supports. A peer with a newer program may have files that this one can't read.
     private let supportedLevel: UInt16
+    /// A witness asks for a `LogStart`, which comes as a snapshot of one piece.
+    private let isWitness: Bool
     /// Every other node, in the order in which they are asked.
     private var peers: [NodeID] = []
     private var turn = 0
@@ -73,7 +75,10 @@ package struct SnapshotFetch: Hashable {
         func matches(_ chunk: SnapshotChunk) -> Bool { slot == chunk.slot && byteCount == chunk.byteCount && hash == chunk.hash }
     }
 
-    package init(supportedLevel: FeatureLevel = .newest) { self.supportedLevel = supportedLevel.rawValue }
+    package init(supportedLevel: FeatureLevel = .newest, isWitness: Bool = false) {
+        self.supportedLevel = supportedLevel.rawValue
+        self.isWitness = isWitness
+    }
 
     package var deadline: Instant {
         switch phase {
@@ -232,7 +237,9 @@ package struct SnapshotFetch: Hashable {
             return []
         }
         phase = .asking(until: now + Self.makingMax)
-        return [.ask(source, SnapshotRequest(atLeast: need.atLeast.rawValue, slot: 0, offset: 0, supportedLevel: supportedLevel))]
+        let request = SnapshotRequest(
+            atLeast: need.atLeast.rawValue, slot: 0, offset: 0, supportedLevel: supportedLevel, isOfWitness: isWitness)
+        return [.ask(source, request)]
     }
 
     /// Asks the next peer. Pauses after each round in which nobody had a snapshot.
@@ -247,7 +254,9 @@ package struct SnapshotFetch: Hashable {
     }
 
     private func rank(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {
-        (node == leader ? 2 : node == need.peer ? 0 : 1, node.rawValue)
+        // The leader knows best which slots the full replicas need from a witness.
+        if isWitness, node == leader { return (-1, 0) }
+        return (node == leader ? 2 : node == need.peer ? 0 : 1, node.rawValue)
     }
 
     private static func end(of chunk: SnapshotChunk) -> UInt64 { chunk.offset + UInt64(chunk.bytes.count) }

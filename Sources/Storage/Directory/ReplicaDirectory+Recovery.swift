@@ -23,7 +23,7 @@ extension ReplicaDirectory {
         try medium.fileSystem.makeDirectory(path)
         let files = TableFiles(path, medium.fileSystem)
         let hasTornTail = try Self.renewLog(of: Self.ledgerPath(path), medium.fileSystem)
-        let incarnation = Incarnation(rawValue: max(random(), 1))
+        let incarnation = Incarnation(random: random(), isWitness: makesWitness)
         var ledger = try LedgerFile(
             path: Self.ledgerPath(path), medium: medium, owner: owner, freshTable: try files.nextGeneration(above: 0),
             freshIncarnation: incarnation, startNumber: Self.startNumber(random()), nodeNames: nodeNames, hasTornTail: hasTornTail)

@@ -6,15 +6,18 @@ package struct ReplicaDirectory: Hashable, Sendable {
     /// The node's directory, which holds `LOCK` and `RESERVE`.
     let nodeDirectory: String
     package let owner: ReplicaOwner
+    /// Whether a new replica here is a witness. One that exists stays what it is.
+    let makesWitness: Bool
 
     /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open.
-    package init(nodeDirectory: String, owner: ReplicaOwner) throws(StorageError) {
+    package init(nodeDirectory: String, owner: ReplicaOwner, makesWitness: Bool = false) throws(StorageError) {
         guard !owner.shardName.isEmpty, !owner.shardName.hasPrefix("."), !owner.shardName.contains("/") else {
             throw StorageError(.other, "a shard's name is a directory's name: '\(owner.shardName)' can't be one")
         }
         path = nodeDirectory + "/" + owner.shardName
         self.nodeDirectory = nodeDirectory
         self.owner = owner
+        self.makesWitness = makesWitness
     }
 
     static func ledgerPath(_ directory: String) -> String { directory + "/ledger.sqlite" }

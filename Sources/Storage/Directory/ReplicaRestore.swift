@@ -5,7 +5,7 @@ import SQLite
 /// Creates a replica's directory from a backup, while the node is stopped.
 ///
 /// The replica gets a new incarnation. It has promised nothing, and votes only once all first members of its group hold the same backup. It has the
-/// backup's keys but not its sessions, because no client of the old cluster continues one.
+/// backup's keys but not its sessions, because no client of the old cluster continues one. A witness takes only the origin from the backup.
 package enum ReplicaRestore {
     /// `backup` is a snapshot's file, which stays unchanged. The directory of `replica` is still empty. On return everything is durable. A failed
     /// attempt leaves files that are not a replica: the node's `RestoreMark` is still there.
@@ -18,8 +18,8 @@ package enum ReplicaRestore {
             throw StorageError(.other, "\(replica.path) is not empty: a backup is restored into a new directory, never over anything")
         }
         let copy = replica.path + "/restoring.sqlite"
-        try fileSystem.copy(backup, to: copy)
-        let contents = try SnapshotContents(path: copy, vfs: medium.vfs)
+        if !replica.makesWitness { try fileSystem.copy(backup, to: copy) }
+        let contents = try SnapshotContents(path: replica.makesWitness ? backup : copy, vfs: medium.vfs)
         guard contents.state.owner.shardName == replica.owner.shardName else {
             throw StorageError(
                 .foreign, "\(backup) is a backup of shard \(contents.state.owner.shardName), not of \(replica.owner.shardName)")
@@ -27,8 +27,9 @@ package enum ReplicaRestore {
         // The origin has to be the same on every member that gets the same backup. It covers the rows only, since the sessions are dropped.
         let origin = Origin(slot: contents.state.appliedUpTo, hash: contents.state.rowsHash)
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
-        let incarnation = Incarnation(rawValue: max(random(), 1))
+        let incarnation = Incarnation(random: random(), isWitness: replica.makesWitness)
         let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
+        if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, vfs: medium.vfs) }
         let table = try TableFiles(replica.path, fileSystem).adopt(copy, as: expected, forgetsSessions: true, medium)
         // The ledger comes last: without one, the directory belongs to nobody.
         _ = try LedgerFile(

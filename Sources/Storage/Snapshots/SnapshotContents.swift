@@ -1,3 +1,4 @@
+import KeyValue
 import Paxos
 import SQLite
 
@@ -16,8 +17,20 @@ struct SnapshotContents: Sendable {
         guard try Schema.check(connection, path, .table) > 0 else { throw StorageError(.damaged, "\(path) is empty") }
         if let problem = try TableCheck.problems(of: connection, path).first { throw StorageError(.damaged, "\(path): \(problem)") }
         guard let state = try TableState.read(connection, path) else { throw StorageError(.damaged, "\(path) has no state row") }
+        guard !state.incarnation.isWitness else { throw StorageError(.foreign, "\(path) is the table of a witness, which has no keys") }
         self.state = state
         group = try GroupRecord.read(connection, path)
         hash = try SessionRows.read(connection, path).reduce(state.rowsHash) { $0 &+ RowChecksum.of($1) }
+    }
+
+    /// Replaces the `LogStart` that a witness has received at `path` with a table at its slot.
+    init(replacingLogStartAt path: String, of witness: TableState, _ medium: StorageMedium) throws(StorageError) {
+        guard let start = LogStart(bytes: try medium.fileSystem.read(path, at: 0, count: SnapshotChunk.bytesMax)) else {
+            throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")
+        }
+        try medium.fileSystem.delete(path)
+        state = try SnapshotFile.makeWithoutRows(path, of: witness, at: start.slot, vfs: medium.vfs)
+        group = GroupRecord(configurations: start.configurations, settings: start.settings)
+        hash = 0
     }
 }

@@ -18,6 +18,23 @@ enum SnapshotFile {
         guard mode == "delete" else { throw StorageError(.busy, "\(path) is open in another program") }
     }
 
+    /// Makes a witness's table at `path`, which is free. It holds nothing but its slot.
+    @discardableResult
+    static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, vfs: String?) throws(StorageError) -> TableState {
+        invariant(witness.incarnation.isWitness, "only a witness skips slots without their rows")
+        var state = TableState(owner: witness.owner, incarnation: witness.incarnation, generation: witness.generation)
+        state.appliedUpTo = slot
+        try changing(path, vfs) { (connection) throws(SQLiteError) in try connection.execute(DatabaseKind.table.creationPragmas) }
+        try upgrade(path, vfs)
+        try changing(path, vfs) { (connection) throws(SQLiteError) in
+            let transaction = try connection.begin()
+            try state.insert(connection)
+            try state.update(with: try connection.prepare(TableState.update))
+            try transaction.commit()
+        }
+        return state
+    }
+
     /// Makes the file the table of this incarnation of the replica. The file keeps its name, and is durable on return.
     static func adopt(
         _ path: String, as state: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium

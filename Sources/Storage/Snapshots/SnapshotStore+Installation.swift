@@ -43,7 +43,9 @@ extension SnapshotStore {
             try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: incoming.offer.byteCount, medium.fileSystem) == incoming.offer.hash
         else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
         try desk.receiver.hand(over: slot, to: path)
-        let contents = try SnapshotContents(path: path, vfs: medium.vfs)
+        let contents =
+            expected.incarnation.isWitness
+            ? try SnapshotContents(replacingLogStartAt: path, of: expected, medium) : try SnapshotContents(path: path, vfs: medium.vfs)
         let (found, own) = (contents.state.owner, expected.owner)
         guard found.cluster == own.cluster, found.shard == own.shard, found.shardName == own.shardName else {
             throw StorageError(.foreign, "the snapshot at slot \(slot) is that of shard \(found.shardName) of cluster \(found.cluster)")

@@ -34,6 +34,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     package func offer(atLeast: Slot, isFresh: Bool) {
         executor.enqueue { [self] in
+            guard !expected.incarnation.isWitness else { return handlers.completed(.snapshotOffered(nil)) }
             // Offers are answered in their order, so none overtakes one that waits.
             let found: SnapshotOffer?? = desk.perform { (desk) throws(StorageError) in
                 if !isFresh, desk.waiting.isEmpty, let offer = try soundOffer(atLeast: atLeast, &desk) { return offer }
