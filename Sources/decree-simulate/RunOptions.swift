@@ -16,6 +16,7 @@ struct RunOptions: ParsableArguments {
     var withoutCommands: NameList?
     @Option(help: "At most so many clients at each node; without it, the seed decides.") var clients: Int?
     @Option(help: "So long the cluster is under load and faults; without it, the seed decides.") var loadMilliseconds: Int?
+    @Flag(help: "Shards have witnesses; without it, the seed decides.") var witnesses = false
     @Flag(help: "No datagram is lost, doubled or spoiled but by a strike.") var withoutNoise = false
     @Flag(help: "No bounds of the production code that the seed draws.") var usualLimits = false
     @Option(help: "What happens instead of faults drawn at random: \(Scenario.allCases.map(\.rawValue).joined(separator: ", ")).")
@@ -56,6 +57,7 @@ struct RunOptions: ParsableArguments {
         options.omissions.noise = withoutNoise
         options.omissions.smallLimits = usualLimits
         options.scenario = scenario
+        options.forcesWitnesses = witnesses
         if let fault, let faultNode, let faultCall { options.planned = PlannedFault(node: faultNode, call: faultCall, kind: fault) }
         return options
     }

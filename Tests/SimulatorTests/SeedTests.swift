@@ -75,4 +75,10 @@ struct SeedTests {
         #expect(statistics.localReads > 10)
         #expect(statistics.starts > 3 && statistics.leaderships > 1 && statistics.faults.count > 3)
     }
+
+    @Test func aWitnessSkipsSlotsAndKeepsThoseThatAFullReplicaNeeds() {
+        var options = SimulationOptions(seed: 1, profile: .lan)
+        options.scenario = .witness
+        #expect(expectKept(options).statistics.faults["witness skips slots", default: 0] > 0)
+    }
 }

@@ -67,7 +67,7 @@ extension Simulation {
             node.fileCheck(path).problem(table.content),
             node.fileCheck(ledgerPath(ofShard: shard.ordinal)).problem(node.acceptors[shard.ordinal].content),
         ]
-        return problems(of: table, reference, shard) + sizes.compactMap { $0 }
+        return problems(of: table, shard.isWitness ? ReferenceTable() : reference, shard) + sizes.compactMap { $0 }
     }
 
     /// A wrong row in a table has to be repaired at some point: either the table is rebuilt, or a later write replaces the row.

@@ -24,7 +24,12 @@ struct LastingCut {
         traffic = random.pick([.everything, .datagrams, .connections, .connections])
         links = random.pick([there, back, there + back])
         // If only one link is cut, some other node still has streams with every node. If only datagrams fail, everything goes by stream.
-        cutOff = isOneLink || traffic == .datagrams ? [] : minority
+        // But that node can't lead if it is a witness. Then one end of the link does not reach the leader.
+        let rest = others.filter { $0 !== far[0] }
+        let hasLeaders = simulation.cluster.shards.indices.allSatisfy { ordinal in
+            rest.isEmpty || rest.contains { !simulation.isWitness($0, shard: ordinal) }
+        }
+        cutOff = traffic == .datagrams ? [] : !isOneLink ? minority : hasLeaders ? [] : minority + far
         simulation.count("lasting cut of \(traffic)\(isOneLink ? " on one link" : "")")
         simulation.note("cut until further notice, \(traffic): \(links.map { "\($0.from) to \($0.to)" }.joined(separator: ", "))")
     }

@@ -23,6 +23,9 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     case pauseOfQuorumReads = "pause-of-quorum-reads"
     /// The same as `pause`, but the machine's wall clock is set right at once.
     case correctedPause = "corrected-pause"
+    /// The last node is a witness. It is away until the log is compacted, and comes back as a follower fails. Later the leader fails, and that
+    /// follower has to catch up from the witness.
+    case witness
 
     package static let nodeCount = 3
 
@@ -31,6 +34,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         case .service: 4_000
         case .laggard: 2_500
         case .olderCopy: 6_000
+        case .witness: 11_000
         case .openWrites, .busyLaggard: 4_500
         case .pause, .pauseOfQuorumReads, .correctedPause: 10_000
         }
@@ -42,7 +46,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// How the cluster reads; nil if the seed decides.
     var reads: ClusterSettings.Reads? {
         switch self {
-        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard: nil
+        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness: nil
         case .pause, .correctedPause: .lease
         case .pauseOfQuorumReads: .quorum
         }
@@ -70,6 +74,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     func play(_ simulation: Simulation) {
         switch self {
         case .service: break
+        case .witness: simulation.playWitness()
         case .laggard: leaveOut(simulation, until: .milliseconds(1_500))
         case .olderCopy:
             simulation.after(.milliseconds(700)) {

@@ -42,6 +42,7 @@ final class ShardLife {
 
     var description: ShardDescription { simulation.cluster.shards[ordinal] }
     var node: SimulatedNode { life.node }
+    var isWitness: Bool { simulation.isWitness(node, shard: ordinal) }
     /// The number in the name of the table's file.
     var tableGeneration: UInt64 = 1
     var place: String { "\(node.id)/\(description.name)" }
@@ -60,7 +61,7 @@ final class ShardLife {
             cluster: simulation.cluster.name, nodeName: node.description.name, node: node.id, shardName: description.name,
             shard: description.id)
         let bytesBefore = node.bytesWrittenToLogs
-        let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
+        let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: isWitness).open(
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,
             snapshotExecutor: snapshotThread.executor, handlers: handlers, medium: medium,
             hashEvery: TableHashCheck.every, random: { node.random.next() })
@@ -127,7 +128,7 @@ final class ShardLife {
             check(node.acceptors[ordinal].synced(write, &simulation.votes[ordinal]))
             simulation.note("\(place) has synced write \(write.number)")
         }
-        if case .hashed(let hash) = event, node.damage?.wrongRows[ordinal] == nil,
+        if case .hashed(let hash) = event, !isWitness, node.damage?.wrongRows[ordinal] == nil,
             let problem = simulation.tableHashes[ordinal].note(hash, of: simulation.chosen[ordinal])
         {
             simulation.fail("\(problem) (\(place))")
@@ -160,7 +161,7 @@ final class ShardLife {
         tableGeneration = ledger.tableGeneration
         writerThread?.file = node.fileCheck(simulation.tablePath(ofShard: ordinal, generation: tableGeneration))
         writerThread?.file?.lifeBegins()
-        simulation.count("snapshot installed")
+        simulation.count(isWitness ? "witness skips slots" : "snapshot installed")
     }
 
     func received(_ envelope: Envelope) {
@@ -260,6 +261,9 @@ extension ShardLife: NetworkPort {
         if let problem = simulation.leases[ordinal].says(envelope.message, by: node.acceptors[ordinal].voter), simulation.areLeasesSafe {
             simulation.fail("\(problem) (\(description.name))")
         }
+        if case .handover = envelope.message, simulation.isWitness(simulation.node(envelope.to.node), shard: ordinal) {
+            simulation.fail("witnesses: \(place) hands leadership over to one")
+        }
         if case .heartbeat = envelope.message { simulation.checkLease(ordinal, of: server) }
         check(node.acceptors[ordinal].says(envelope.message, &simulation.votes[ordinal]))
         simulation.network.send(envelope, shard: shard, from: node)
@@ -267,6 +271,7 @@ extension ShardLife: NetworkPort {
     }
 
     func send(_ message: ServiceMessage, to receiver: NodeID, shard: ShardID) {
+        if isWitness, message.needsRows { simulation.fail("witnesses: \(place) has no rows, and sends \(message)") }
         simulation.network.send(message, shard: shard, from: node, to: receiver)
         simulation.faults?.said(message, by: node)
     }
@@ -326,6 +331,16 @@ extension ShardLife: TimingPort {
         windowWakes += 1
         if windowWakes > 500 { simulation.fail("progress: \(place) wakes \(windowWakes) times in 10 ms: a deadline that does not move") }
         server.woke()
+    }
+}
+
+extension ServiceMessage {
+    fileprivate var needsRows: Bool {
+        switch self {
+        case .tableHash, .rowsHash, .changes, .outcome: true
+        case .snapshotChunk(let chunk): LogStart(bytes: chunk.bytes) == nil
+        default: false
+        }
     }
 }
 

@@ -3,6 +3,7 @@ import KeyValue
 import Paxos
 import Replica
 import Sharding
+import Storage
 import Synchronization
 
 /// A whole cluster in one thread under virtual time. Cores, replicas, routers, frames, storage and SQLite are the production code; disks,
@@ -76,7 +77,7 @@ package final class Simulation {
         let isDrawn = releaseRandom.isTrue(perMille: 300)
         beginsWithFirstRelease =
             isDrawn && !options.changesMembers && !options.movesKeys && options.scenario == nil && options.planned == nil
-            && !options.omissions.noise
+            && !options.omissions.noise && !options.hasWitnesses
         self.releaseRandom = releaseRandom
         cluster = .drawn(options)
         chosen = cluster.shards.map { _ in ChosenLog() }
@@ -90,6 +91,8 @@ package final class Simulation {
         // With a small α, a new configuration governs before the run ends.
         if options.hasAbsence || options.changesMembers { limits.group.alpha = 16 }
         if options.hasLulls { (limits.group.quiescentAfter, limits.group.quiescenceMax) = (.milliseconds(20), .milliseconds(4_000)) }
+        // Beyond this limit, a full replica and a witness need not be able to serve.
+        if options.hasWitnesses { limits.storage.logBytesMax = SimulationLimits().storage.logBytesMax }
         self.limits = limits
         loadCheck = LoadCheck(limits)
         let alpha = limits.group.alpha
@@ -209,7 +212,8 @@ extension ClusterDescription {
             return ShardDescription(
                 id: ShardID(name: "shard\(ordinal + 1)"), name: "shard\(ordinal + 1)",
                 keys: KeyRange(lower: [first], upper: [first + 1], text: String(UnicodeScalar(first)) + "*"), preferredLeader: preferred,
-                nodes: members, source: options.movesKeys && ordinal > 0 ? ShardID(name: "shard1") : nil)
+                nodes: members, source: options.movesKeys && ordinal > 0 ? ShardID(name: "shard1") : nil,
+                witnesses: options.witnesses(among: members ?? nodes.map(\.id), ofShard: ordinal))
         }
         return ClusterDescription(name: "simulation", nodes: nodes, shards: shards, settings: settings)
     }

@@ -25,6 +25,8 @@ package struct SimulationOptions: Hashable, Sendable {
     package var planned: PlannedFault?
     /// The number of a node, from 1. The run records all its disk calls.
     package var recordsCallsOfNode: Int?
+    /// Gives shards witnesses, whatever the seed draws.
+    package var forcesWitnesses = false
     /// Keeps a line of text for each event. This does not change the run.
     package var keepsTranscript = false
 
@@ -65,11 +67,19 @@ package struct SimulationOptions: Hashable, Sendable {
         return random.isTrue(perMille: 250)
     }
 
+    /// Whether some replicas are witnesses. This happens in some runs. Tests and mutants rely on the runs of low seeds, which draw none.
+    var hasWitnesses: Bool {
+        guard scenario == nil else { return scenario == .witness }
+        var random = SeededRandom(seed: seed, .witnesses)
+        return forcesWitnesses || seed >= 10_000 && planned == nil && recordsCallsOfNode == nil && random.isTrue(perMille: 200)
+    }
+
     /// The command that repeats this run.
     package var replayCommand: String {
         let nodes = nodeCount.map { " --nodes \($0)" } ?? ""
         let shards = shardCount.map { " --shards \($0)" } ?? ""
         var arguments = omissions.arguments
+        if forcesWitnesses { arguments.append("--witnesses") }
         if let scenario { arguments.append("--scenario \(scenario.rawValue)") }
         if let planned { arguments.append("--fault \(planned.kind.rawValue) --fault-node \(planned.node) --fault-call \(planned.call)") }
         return (["decree-simulate --seed \(seed) --profile \(profile.rawValue)\(nodes)\(shards)"] + arguments)
