@@ -107,7 +107,7 @@ let package = Package(
                 nioCore,
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
-        library("Explorer", ["Paxos"]),
+        library("Explorer", ["Paxos", "KeyValue"]),
         .executableTarget(name: "decree-explore", dependencies: ["Explorer", arguments], swiftSettings: strict),
 
         tests("Measurements", ["Measurements"]),

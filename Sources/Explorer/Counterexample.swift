@@ -7,6 +7,12 @@ package struct Counterexample {
     /// The number of events after the opening.
     package let eventCount: Int
 
+    init(_ violation: Violation, after events: [String]) {
+        property = violation.property
+        eventCount = events.count
+        lines = events.enumerated().map { "\($0 + 1). \($1)" }
+    }
+
     init(_ exploration: Exploration, endingWith found: Exploration.Found) {
         property = found.violation.property
         eventCount = exploration.eventCount(endingWith: found.step)

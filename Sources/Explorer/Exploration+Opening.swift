@@ -28,6 +28,7 @@ extension Exploration {
             case .budgetsRefill: try change(&world) { state, _ in state.refill() }
             }
         }
+        invariant(scenario.nextMembers == nil || !vocabulary.members.isEmpty, "the opening has proposed the next members")
         deaf = scenario.deaf
         try change(&world) { state, vocabulary in
             state.sent.removeAll { scenario.deaf.contains(vocabulary.messages[Int($0)].receiver) }

@@ -31,7 +31,7 @@ package final class Exploration {
 
     package init(_ scenario: Scenario) {
         self.scenario = scenario
-        vocabulary = Vocabulary(alpha: scenario.settings.alpha)
+        vocabulary = Vocabulary(alpha: scenario.settings.alpha, learners: scenario.learners)
         tables = (0..<Scenario.nodeCount).map { _ in ReplicaTable(times: scenario.times.count) }
     }
 

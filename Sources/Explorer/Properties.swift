@@ -9,7 +9,7 @@ struct Properties {
 
     /// The votes that count for a value's choice: those of a majority of the members that govern its slot.
     func chosenVotes(_ vocabulary: Vocabulary) -> UInt64 {
-        let first = majority(of: 0..<Scenario.nodeCount)
+        let first = majority(of: vocabulary.firstVoters)
         guard let next = next(first, vocabulary) else { return first }
         let later = vocabulary.votes(from: next.governsFrom)
         return first & ~later | majority(of: next.voters) & later
@@ -22,8 +22,8 @@ struct Properties {
 
     /// Who votes on a slot, as far as that is chosen.
     private func voters(_ slot: Slot, _ vocabulary: Vocabulary) -> [Int] {
-        guard let next = next(majority(of: 0..<Scenario.nodeCount), vocabulary), slot >= next.governsFrom else {
-            return Array(0..<Scenario.nodeCount)
+        guard let next = next(majority(of: vocabulary.firstVoters), vocabulary), slot >= next.governsFrom else {
+            return vocabulary.firstVoters
         }
         return next.voters
     }

@@ -4,7 +4,8 @@ import Paxos
 extension Scenario {
     package static let all =
         [oneLeader, twoLeaders, preVote, refusals, slowLeader, slowDisks] + [restart, restartLeader, recovery, catchUp]
-        + [lease, leaseRestart, quorumReads, newLeaderReads, handover] + [nodeLease, nodeLeaseRestart, nodeLeaseAgain] + [fewerMembers]
+        + [lease, leaseRestart, quorumReads, newLeaderReads, handover] + [nodeLease, nodeLeaseRestart, nodeLeaseAgain]
+        + [fewerMembers, newMembers, witness]
 
     package static func named(_ name: String) -> Scenario? { all.first { $0.name == name } }
 
@@ -139,6 +140,24 @@ extension Scenario {
         summary: "n1 leads, becomes the only member with n3's vote, and takes two commands; n2, which has not heard of that, stands",
         settings: .timeless.with(alpha: 2), timeOutsMax: [0, 1, 0], commandsMax: [2, 0, 0], disks: quick, nextMembers: [0],
         losesRefusals: true, opening: leading + [.happens(.membersWanted, at: 0), .settle([0, 2])])
+
+    /// The new voters are a quorum that has nobody in common with the old one.
+    static let newMembers = Scenario(
+        name: "new-members",
+        summary: "n1, the only voter, has given n2 and n3 votes, and proposes a command; n3 stands; n2 does not know that it votes",
+        settings: .changing, timeOutsMax: [0, 0, 1], commandsMax: nobody, disks: quick, learners: [1, 2], nextMembers: [0, 1, 2], deaf: [0],
+        losesRefusals: true,
+        opening: [
+            .happens(.timeOut, at: 0), .settle([0, 1, 2]), .loseAll, .happens(.membersWanted, at: 0),
+            // At the first `prepare`, n3 finds out that it votes. It answers the second.
+            .settle([0, 2]), .settle([0, 2]), .loseAll, .happens(.command, at: 0),
+        ])
+
+    static let witness = Scenario(
+        name: "witness",
+        summary: "n1 has a command chosen with the witness n3, and proposes another; nothing reaches n1 any more; n2 and n3 time out",
+        timeOutsMax: [0, 1, 1], commandsMax: [0, 1, 0], disks: quick, witnesses: [2], deaf: [0], losesRefusals: true,
+        opening: leading + [.happens(.command, at: 0), .settle([0, 2]), .loseAll, .happens(.command, at: 0)])
 
     // MARK: A scenario that must fail
 

@@ -4,14 +4,19 @@ extension Scenario {
     var members: [NodeID] { (1...UInt16(Self.nodeCount)).map { NodeID(rawValue: $0) } }
 
     var genesis: Configuration {
-        Configuration(number: 1, members: members.map { Configuration.Member(node: $0, incarnation: incarnation(of: $0)) })
+        let all = members.enumerated().map {
+            Configuration.Member(node: $1, incarnation: incarnation(of: $1), isVoter: !learners.contains($0))
+        }
+        return Configuration(number: 1, members: all)
     }
 
     var replicatedSettings: ReplicatedSettings {
         ReplicatedSettings(level: nextMembers == nil ? .first : .replicatedSettings, alpha: settings.alpha)
     }
 
-    private func incarnation(of node: NodeID) -> Incarnation { Incarnation(rawValue: UInt64(node.rawValue)) }
+    private func incarnation(of node: NodeID) -> Incarnation {
+        Incarnation(random: UInt64(node.rawValue), isWitness: witnesses.contains(Int(node.rawValue) - 1))
+    }
 
     func life(_ boot: Int, of node: Int) -> ReplicaIdentity {
         ReplicaIdentity(node: members[node], incarnation: incarnation(of: members[node]), boot: Boot(rawValue: UInt64(boot)))

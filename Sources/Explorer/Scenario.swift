@@ -27,6 +27,9 @@ package struct Scenario: Sendable {
     var restartsAreKnown = false
     /// The disk of each replica.
     var disks = [Disk.slow, .slow, .slow]
+    /// Replicas without a vote in the first configuration.
+    var learners: [Int] = []
+    var witnesses: [Int] = []
     /// The members to which each leader is asked to change, once.
     var nextMembers: [Int]?
     /// Whether applying to the table is an event of its own. Otherwise it happens at once.
@@ -102,6 +105,14 @@ extension Settings {
         settings.alpha = 8
         return settings
     }
+
+    /// Settings under which a learner has caught up with its first reply, and a configuration governs two slots later.
+    static var changing: Settings {
+        var settings = timeless.with(alpha: 2)
+        settings.handoverSteadiness = .zero
+        return settings
+    }
+
     func with(alpha: Int) -> Settings {
         var settings = self
         settings.alpha = alpha

@@ -86,6 +86,7 @@ struct Turn {
         guard state.group.promised >= promised else {
             throw Violation(property: "a promise moved back from \(promised) to \(state.group.promised)")
         }
+        if state.group.isWitness, output.status.isCandidate { throw Violation(property: "a witness asks for votes") }
         for notice in output.notices {
             if case .isNotMember(let reason) = notice, scenario.nextMembers?.contains(node) ?? true {
                 throw Violation(property: "a replica that lost nothing is no member: \(reason)")

@@ -42,13 +42,18 @@ struct Vocabulary {
     /// By slot: the values.
     private(set) var valuesOfSlot: [UInt64] = [0]
     private(set) var members: [Members] = []
+    /// Who votes before that.
+    let firstVoters: [Int]
     private let alpha: Int
     /// By receiver: the messages to it, in the order in which they were first sent.
     private(set) var inboxes: [[Int32]] = Array(repeating: [], count: Scenario.nodeCount)
     /// By message: its place in its receiver's inbox.
     private(set) var places: [Int32] = []
 
-    init(alpha: Int) { self.alpha = alpha }
+    init(alpha: Int, learners: [Int]) {
+        self.alpha = alpha
+        firstVoters = (0..<Scenario.nodeCount).filter { !learners.contains($0) }
+    }
 
     mutating func number(of packet: Packet) -> Int32 {
         let (number, isNew) = messages.number(of: packet)

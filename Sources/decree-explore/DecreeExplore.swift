@@ -16,13 +16,16 @@ struct DecreeExplore: ParsableCommand {
     @Option(help: "Give up beyond so many states.") var maxStates = 400_000_000
 
     func validate() throws {
-        for name in names where Scenario.named(name) == nil { throw ValidationError("no scenario \"\(name)\"; --list shows them") }
+        for name in names where Scenario.named(name) == nil && name != SplitExploration.name {
+            throw ValidationError("no scenario \"\(name)\"; --list shows them")
+        }
         if names.isEmpty, !all, !list { throw ValidationError("Give names of scenarios, --all or --list.") }
     }
 
     func run() throws {
         if list {
             for scenario in Scenario.all { print("\(scenario.name): \(scenario.summary)\n  \(scenario.allowance)") }
+            print("\(SplitExploration.name): \(SplitExploration().summary)")
             return
         }
         TrapReport.install()
@@ -31,6 +34,7 @@ struct DecreeExplore: ParsableCommand {
             let run = ExplorationRun(scenario, maxStates: maxStates)
             isComplete = try run.finish() && isComplete
         }
+        if all || names.contains(SplitExploration.name) { isComplete = try ExplorationRun.finishSplit(maxStates: maxStates) && isComplete }
         if !isComplete { throw ExitCode(2) }
     }
 }

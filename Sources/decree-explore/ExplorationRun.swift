@@ -29,6 +29,20 @@ struct ExplorationRun {
             fflush(nil)
         }
         print("  \(figures)")
+        return try Self.report(outcome, of: scenario.name)
+    }
+
+    /// The same for the keys that move between two logs.
+    static func finishSplit(maxStates: Int) throws -> Bool {
+        var exploration = SplitExploration()
+        print("\(SplitExploration.name): \(exploration.summary)")
+        fflush(nil)
+        let outcome = try exploration.run(statesMax: maxStates)
+        print("  \(exploration.stateCount) states, depth \(exploration.depth), \(exploration.transitions) transitions")
+        return try report(outcome, of: SplitExploration.name)
+    }
+
+    private static func report(_ outcome: Exploration.Outcome, of name: String) throws -> Bool {
         switch outcome {
         case .complete:
             print("  complete, no violation")
@@ -39,7 +53,7 @@ struct ExplorationRun {
         case .violated(let example):
             print("\na shortest way to a violation, of \(example.eventCount) events:")
             for line in example.lines { print(line) }
-            print("\nviolated: \(example.property)\nto see this again: decree-explore \(scenario.name)")
+            print("\nviolated: \(example.property)\nto see this again: decree-explore \(name)")
             throw ExitCode.failure
         }
     }

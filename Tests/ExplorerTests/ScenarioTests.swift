@@ -46,4 +46,10 @@ struct ScenarioTests {
         #expect(Scenario.all.allSatisfy { Scenario.named($0.name)?.name == $0.name })
         #expect(Scenario.named("no such thing") == nil)
     }
+
+    @Test func keysMoveSafelyInEveryOrder() throws {
+        var exploration = SplitExploration(attempts: 2, writes: 2)
+        let outcome = try exploration.run(statesMax: 1 << 20)
+        if case .complete = outcome { #expect(exploration.stateCount > 1000) } else { Issue.record("\(outcome)") }
+    }
 }

@@ -1,0 +1,68 @@
+import KeyValue
+
+/// One attempt to move the keys, in the steps of `KeySender`. It never learns of a later attempt unless a shard refuses it. So it stands for a
+/// deposed leader too, and for a command that arrives late.
+struct SplitDriver: Hashable {
+    enum Step: Hashable {
+        case begin, takeBack, scan, read, handOver, open, remove, ended
+        case prepare(isHandingOver: Bool)
+        case put(key: String, value: [UInt8]?)
+    }
+
+    let attempt: UInt64
+    private(set) var next = Step.begin
+    /// Keys whose rows have to be copied. Nil before the scan.
+    private var queue: Set<String>?
+    private var isHandedOver = false
+
+    private static let receiver: UInt32 = 2
+    private static let bounds = KeyBounds(lower: Array("m".utf8), upper: nil)
+
+    init(attempt: UInt64) { self.attempt = attempt }
+
+    mutating func changed(_ key: String) { queue?.insert(key) }
+
+    mutating func step(_ former: inout SplitShard, _ new: inout SplitShard) throws {
+        next = try perform(&former, &new)
+        guard next == .ended || next == .remove || next == .open else { return }
+        (queue, isHandedOver) = (nil, false)
+    }
+
+    private mutating func perform(_ former: inout SplitShard, _ new: inout SplitShard) throws -> Step {
+        switch next {
+        case .begin:
+            guard case .integers(let numbers) = try former.apply(.transfer(.begin(receiver: Self.receiver, Self.bounds)), slot: attempt),
+                let stage = numbers[1].flatMap({ KeyTransfer.Stage(rawValue: UInt8($0)) }), stage != .finished
+            else { return .ended }
+            return stage == .handedOver ? .remove : .prepare(isHandingOver: stage == .handingOver)
+        case .prepare(let isHandingOver):
+            let outcome = try new.apply(.transfer(.prepare(attempt: attempt, Self.bounds)))
+            if outcome == .integer(0) { return isHandingOver ? .takeBack : .scan }
+            return outcome == .integer(1) && isHandingOver ? .remove : .ended
+        case .takeBack: return try write(.takeBack(receiver: Self.receiver, attempt: attempt), to: &former, then: .scan)
+        case .scan:
+            queue = Set(SplitState.movingKeys.filter { former.value(of: $0) != nil })
+            return copying
+        case .read:
+            guard let key = queue?.min() else { return copying }
+            queue?.remove(key)
+            return .put(key: key, value: former.value(of: key))
+        case .put(let name, let value):
+            let key = Array(name.utf8)
+            let row = value.map { TransferredRow.string(key: key, value: $0, expiresAt: nil) } ?? .removed(key: key)
+            return try write(.put(attempt: attempt, [row]), to: &new, then: copying)
+        case .handOver:
+            isHandedOver = true
+            return try write(.handOver(receiver: Self.receiver, attempt: attempt), to: &former, then: copying)
+        case .open: return try write(.open(attempt: attempt, time: 0, slotsBefore: 0), to: &new, then: .remove)
+        case .remove: return try write(.remove(receiver: Self.receiver, after: 0), to: &former, then: .ended)
+        case .ended: return .ended
+        }
+    }
+
+    private var copying: Step { queue != [] ? .read : isHandedOver ? .open : .handOver }
+
+    private func write(_ command: TransferCommand, to shard: inout SplitShard, then step: Step) throws -> Step {
+        if case .failed = try shard.apply(.transfer(command)) { .ended } else { step }
+    }
+}

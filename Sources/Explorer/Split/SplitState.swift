@@ -1,0 +1,87 @@
+import KeyValue
+
+/// Two shards, the drivers that move keys from one to the other, and what clients know.
+struct SplitState: Hashable {
+    enum Event: CustomStringConvertible {
+        case driver(Int, SplitDriver.Step)
+        /// Without a value, the write deletes the key.
+        case write(key: String, value: [UInt8]?, isToNew: Bool)
+
+        var description: String {
+            switch self {
+            case .driver(let index, let step): "attempt \(index + 1): \(step)"
+            case .write(let key, let value, let isToNew):
+                "a client \(value.map { "sets \(key) to \($0)" } ?? "deletes \(key)") at the \(isToNew ? "new" : "former") shard"
+            }
+        }
+    }
+
+    static let movingKeys = ["m", "n"]
+    private static let stayingKey = "a"
+
+    private var former = SplitShard()
+    private var new = SplitShard()
+    private var drivers: [SplitDriver]
+    private var acknowledged: [String: [UInt8]] = [:]
+    private var writesLeft: Int
+    /// A node asks the new shard only once the former one has refused a key. From then on, commands may reach either.
+    private var isNewAsked = false
+
+    init(attempts: Int, writes: Int) throws {
+        drivers = (1...attempts).map { SplitDriver(attempt: UInt64($0)) }
+        writesLeft = writes
+        for key in [Self.stayingKey, Self.movingKeys[0]] { _ = try write(key, [0], isToNew: false) }
+    }
+
+    var events: [Event] {
+        var events: [Event] = []
+        for (index, driver) in drivers.enumerated() where driver.next != .ended {
+            events.append(.driver(index, driver.next))
+            // Attempts are numbered in the order in which they begin.
+            if driver.next == .begin { break }
+        }
+        guard writesLeft > 0 else { return events }
+        for key in Self.movingKeys {
+            for isToNew in isNewAsked ? [false, true] : [false] {
+                events.append(.write(key: key, value: [UInt8(writesLeft)], isToNew: isToNew))
+                if acknowledged[key] != nil { events.append(.write(key: key, value: nil, isToNew: isToNew)) }
+            }
+        }
+        return events
+    }
+
+    mutating func carryOut(_ event: Event) throws {
+        switch event {
+        case .driver(let index, _):
+            try drivers[index].step(&former, &new)
+            isNewAsked = try isNewAsked || former.read(Self.movingKeys[0]) == nil
+        case .write(let key, let value, let isToNew): if try write(key, value, isToNew: isToNew) { writesLeft -= 1 }
+        }
+    }
+
+    /// Returns whether the write was acknowledged.
+    private mutating func write(_ key: String, _ value: [UInt8]?, isToNew: Bool) throws -> Bool {
+        let name = Array(key.utf8)
+        let mutation = value.map { Mutation.setMany(pairs: [.init(key: name, value: $0)]) } ?? .delete(keys: [name])
+        if case .failed = try isToNew ? new.apply(mutation) : former.apply(mutation) { return false }
+        acknowledged[key] = value
+        if !isToNew { for index in drivers.indices { drivers[index].changed(key) } }
+        return true
+    }
+
+    func check() throws {
+        let isOver = drivers.last?.next == .ended
+        for key in Self.movingKeys + [Self.stayingKey] {
+            let (here, there) = (try former.read(key), isNewAsked ? try new.read(key) : nil)
+            guard here == nil || there == nil else { throw Violation(property: "two shards serve \(key)") }
+            if let found = here ?? there, found != .value(acknowledged[key]) {
+                throw Violation(property: "an acknowledged write of \(key) is lost: a client reads \(found)")
+            }
+            if key == Self.stayingKey {
+                guard here != nil else { throw Violation(property: "the former shard refuses a key that stays") }
+            } else if isOver, there == nil || former.value(of: key) != nil {
+                throw Violation(property: "the last attempt has ended, and \(key) has not moved")
+            }
+        }
+    }
+}
