@@ -66,7 +66,7 @@ package struct ShardReport: Hashable, Sendable {
         promised = group.promised
         incarnation = group.identity.incarnation
         boot = group.identity.boot
-        olderCopy = group.olderCopyWitness
+        olderCopy = group.olderCopyReporter
         chosenUpTo = group.chosenUpTo
         appliedUpTo = group.appliedUpTo
         lastSlot = group.lastSlot

@@ -50,7 +50,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         try introduce(&fixture, losing: without(n3))
         #expect(evidence(fixture) == [.start(lost)])
         #expect(fixture[n1].stage == .notMember)
-        #expect(fixture.ledgers[0].membership.witness == n2)
+        #expect(fixture.ledgers[0].membership.reporter == n2)
         try fixture.elect(n2, losing: without(n3))
         #expect(fixture[n2].leads == nil)
         try introduce(&fixture)
@@ -60,7 +60,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         fixture.restart(n1)
         try introduce(&fixture)
         #expect(fixture[n1].stage == .notMember, "also after its next start")
-        #expect(fixture[n1].olderCopyWitness == n2)
+        #expect(fixture[n1].olderCopyReporter == n2)
     }
 
     /// The peers know later starts than the copy's. They must not simply ignore its messages as outdated.

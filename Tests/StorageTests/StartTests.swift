@@ -35,7 +35,7 @@ import Testing
 
     @Test func anOlderCopyStaysOne() throws {
         let first = try replicas.open()
-        let membership = Membership(stage: .notMember, genesis: [], witness: NodeID(rawValue: 3))
+        let membership = Membership(stage: .notMember, genesis: [], reporter: NodeID(rawValue: 3))
         first.ledger.commit(LedgerWrite(number: 1, membership: membership))
         first.close()
         #expect(try replicas.open().state.membership == membership)

@@ -35,9 +35,9 @@ package struct TableTrust {
     }
 
     private func tell(_ shard: String, _ status: ClusterStatus) throws(ExitFailure) {
-        let witness = status.nodes.first { $0.status?.shards.contains { $0.name == shard && $0.dispute != nil } ?? false }
+        let reporter = status.nodes.first { $0.status?.shards.contains { $0.name == shard && $0.dispute != nil } ?? false }
         do throws(QueryError) {
-            guard let witness, let address = try? Address(text: witness.client) else { throw QueryError("nobody knows of it any more") }
+            guard let reporter, let address = try? Address(text: reporter.client) else { throw QueryError("nobody knows of it any more") }
             var client = try NodeClient(address, access)
             _ = try client.ask(["DECREE", "TRUST", shard, node], timeoutSeconds: 6)
         } catch {

@@ -170,8 +170,8 @@ final class NodeStorage: Sendable {
                 incarnation \(identity.incarnation), start \(identity.boot.count), \
                 chosen up to \(replica.state.chosenUpTo), applied up to \(replica.rolledUpTo)
                 """)
-            if let witness = replica.state.membership.witness {
-                log.warning("this replica does not vote: \(NoticeText.olderCopy(rememberedBy: witness, cluster))")
+            if let reporter = replica.state.membership.reporter {
+                log.warning("this replica does not vote: \(NoticeText.olderCopy(rememberedBy: reporter, cluster))")
             } else if replica.state.membership.stage == .notMember {
                 log.warning("this replica is not a member of its group and does not vote: see decree replace and decree apply")
             }

@@ -173,9 +173,9 @@ extension Group {
     }
 
     mutating func enter(
-        _ stage: Stage, genesis: [Configuration.Member], witness: NodeID? = nil, _ now: Instant, _ output: inout Output
+        _ stage: Stage, genesis: [Configuration.Member], reporter: NodeID? = nil, _ now: Instant, _ output: inout Output
     ) {
-        membership = Membership(stage: stage, genesis: genesis, witness: witness)
+        membership = Membership(stage: stage, genesis: genesis, reporter: reporter)
         var chosen: [ChosenConfiguration] = []
         if stage == .bootstrapped {
             let configuration = Configuration(number: 1, members: genesis)
@@ -207,7 +207,7 @@ extension Group {
         candidacy = nil
         fetching = nil
         if case .notNamed = reason { isLeftOut = true }
-        enter(.notMember, genesis: membership.genesis, witness: reason.witness, now, &output)
+        enter(.notMember, genesis: membership.genesis, reporter: reason.reporter, now, &output)
         output.notices.append(.isNotMember(reason))
     }
 }

@@ -113,7 +113,7 @@ extension Group {
 
     /// Whether the group does without this replica, as far as it has heard. Its files are of no use to anybody then.
     package var isDispensable: Bool {
-        guard membership.witness == nil else { return false }
+        guard membership.reporter == nil else { return false }
         return isBootstrapped ? !isMember(identity.life) && configurations.newest?.member(identity.node) == nil : isLeftOut
     }
 }

@@ -34,7 +34,7 @@ extension Group {
     }
 
     /// The peer that remembers more of this replica than its ledger holds. Nil where there is none.
-    package var olderCopyWitness: NodeID? { membership.witness }
+    package var olderCopyReporter: NodeID? { membership.reporter }
 
     /// Whether a chosen configuration does not govern all open slots yet.
     package var isConfigurationPending: Bool { configurations.open(above: chosenUpTo).count > 1 }

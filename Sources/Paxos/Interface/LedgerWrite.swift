@@ -49,12 +49,12 @@ package struct Membership: Hashable, Sendable {
     /// Empty while bootstrapping.
     package let genesis: [Configuration.Member]
     /// For an older copy of a member's directory: the peer that remembers more than its ledger holds.
-    package let witness: NodeID?
+    package let reporter: NodeID?
 
-    package init(stage: Stage, genesis: [Configuration.Member], witness: NodeID? = nil) {
+    package init(stage: Stage, genesis: [Configuration.Member], reporter: NodeID? = nil) {
         self.stage = stage
         self.genesis = genesis
-        self.witness = witness
+        self.reporter = reporter
     }
 }
 

@@ -82,7 +82,7 @@ package enum NonMemberReason: Hashable, Sendable {
     /// A peer remembers something of this life that the ledger does not hold. The directory was restored from an older copy.
     case olderCopy(RollbackEvidence, rememberedBy: NodeID)
 
-    var witness: NodeID? {
+    var reporter: NodeID? {
         if case .olderCopy(_, let node) = self { node } else { nil }
     }
 }

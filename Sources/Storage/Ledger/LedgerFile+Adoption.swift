@@ -51,7 +51,7 @@ extension LedgerFile {
 
     borrowing func membership() throws(StorageError) -> Membership {
         Membership(
-            stage: acceptor.stage, genesis: try Members.genesis(connection, path), witness: try StoredWitness.read(connection, path))
+            stage: acceptor.stage, genesis: try Members.genesis(connection, path), reporter: try StoredReporter.read(connection, path))
     }
 }
 

@@ -133,7 +133,7 @@ struct LedgerFile: ~Copyable {
             }
             if let membership = write.membership {
                 try Members.write(genesis: membership.genesis, file.connection)
-                if let witness = membership.witness { try StoredWitness.write(witness, file.connection) }
+                if let reporter = membership.reporter { try StoredReporter.write(reporter, file.connection) }
             }
             for memory in write.peers { try StoredPeers.write(memory, file.connection) }
             let record = GroupRecord(configurations: write.configurations, settings: write.settings)

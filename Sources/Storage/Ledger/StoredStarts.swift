@@ -100,14 +100,14 @@ enum StoredPeers {
 }
 
 /// The row of `older_copy`: the node that remembers more of this replica than its directory holds.
-enum StoredWitness {
-    static func write(_ witness: NodeID, _ connection: borrowing Connection) throws(SQLiteError) {
+enum StoredReporter {
+    static func write(_ reporter: NodeID, _ connection: borrowing Connection) throws(SQLiteError) {
         try connection.execute(
-            "INSERT OR REPLACE INTO older_copy VALUES (1, \(witness.rawValue), strftime('%Y-%m-%d %H:%M:%S', 'now'))")
+            "INSERT OR REPLACE INTO older_copy VALUES (1, \(reporter.rawValue), strftime('%Y-%m-%d %H:%M:%S', 'now'))")
     }
 
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> NodeID? {
-        let witness = try stored(path) { () throws(SQLiteError) in try connection.integer("SELECT witness_id FROM older_copy") }
-        return witness.flatMap { UInt16(exactly: $0) }.map { NodeID(rawValue: $0) }
+        let reporter = try stored(path) { () throws(SQLiteError) in try connection.integer("SELECT witness_id FROM older_copy") }
+        return reporter.flatMap { UInt16(exactly: $0) }.map { NodeID(rawValue: $0) }
     }
 }
