@@ -59,10 +59,10 @@ import Testing
     }
 
     @Test func aFullBatchIsLeftToTheThread() throws {
-        let table = try open { $0.unwrittenEntriesMax = 2 }
+        let table = try open { $0.unwrittenEntriesMax = 1 }
         #expect(!isReadAtOnce("key2", "value2", from: table))
         table.apply((101...103).map { set($0, "key2", "at \($0)") })
-        #expect(recorder.seen.appliedUpTo.last == Slot(102))
+        #expect(recorder.seen.appliedUpTo.last == Slot(101))
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "100")
         thread.run()
         #expect(isReadAtOnce("key2", "at 103", from: table))

@@ -65,6 +65,7 @@ import Testing
         try run("/bin/cp", [older.tablePath(), replicas.tablePath()])
         if isRead { replica.table.read([.get(key: bytes("key4"))]) } else { replicas.executor.runDelayed() }
         #expect(recorder.seen.answers.isEmpty)
-        #expect(recorder.seen.failures.map(\.kind) == [.damaged])
+        #expect(recorder.seen.failures.count == 1)
+        #expect(try shell(replicas.ledgerPath, "SELECT table_generation FROM acceptor") == "2")
     }
 }

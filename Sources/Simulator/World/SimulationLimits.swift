@@ -64,5 +64,6 @@ struct SimulationLimits {
         shard.movedElementsMax = random.pick([256, 1, 3])
         runsBriefWork = random.pick([false, true])
         storage.idlePassesMax = random.pick([nil, nil, 1])
+        storage.closesAtStart = storage.idlePassesMax != nil && random.pick([false, true])
     }
 }
