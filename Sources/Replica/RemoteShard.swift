@@ -5,7 +5,7 @@ import Sharding
 /// One shard on a node that has no replica of it. It finds the leader for this node's clients, and tells other nodes that there is nothing here.
 /// Confined to one thread, like a `ShardServer`.
 package final class RemoteShard {
-    private let settings: ShardServer.Settings
+    package var settings: ShardServer.Settings { didSet { clients.peers = settings.peers } }
     private let network: any NetworkPort
     private let timing: any TimingPort
     private let clients: ShardClients

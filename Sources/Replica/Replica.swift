@@ -12,7 +12,7 @@ final class Replica {
     private var knownReadStatus: ReadStatus?
     private let messageBytesMax: Int
     /// The node that should lead, unless it is this one.
-    private let preferredPeer: NodeID?
+    private var preferredPeer: NodeID?
     private let stalenessMax: TimeSpan
     private let limits: ShardLimits
     private let ledger: any LedgerPort
@@ -127,6 +127,13 @@ final class Replica {
     func handOver() { step(.handoverWanted) }
 
     func wake() { step(.wakeWanted) }
+
+    func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
+        let isLeaderNew = preferredLeader != group.preferredLeader
+        group.use(firstMembers: firstMembers, otherNodes: otherNodes, preferredLeader: preferredLeader)
+        preferredPeer = preferredLeader == group.identity.node ? nil : preferredLeader
+        if isLeaderNew { wake() }
+    }
 
     /// Before the lease of a quiescent group, or the age of its table, is asked for.
     func updateLease() {

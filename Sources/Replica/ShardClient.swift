@@ -15,7 +15,7 @@ final class ShardClient {
 
     private let node: NodeID
     /// The other nodes, those that should have replicas first.
-    private let peers: [NodeID]
+    var peers: [NodeID]
     private let shardName: String
     /// Made only once, because an overloaded shard returns it for every command.
     private let full: ServiceFailure

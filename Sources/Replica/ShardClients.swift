@@ -12,7 +12,7 @@ final class ShardClients {
     private let make: (_ waitsLong: Bool) -> ShardClient
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
-    private let peers: [NodeID]
+    var peers: [NodeID] { didSet { for client in [usual, ofProcedures, ofWaiting] { client?.peers = peers } } }
     private var watch = ChangeWatch()
     /// Called for keys that have changed, if `watchChanges` has asked for it. Nil if any key may have changed.
     var onChanges: (KeyChanges?) -> Void = { _ in }
@@ -41,6 +41,7 @@ final class ShardClients {
     private func client(_ place: inout ShardClient?, waitsLong: Bool = false) -> ShardClient {
         if let client = place { return client }
         let client = make(waitsLong)
+        client.peers = peers
         client.leaderIs(leader, isNotMember: isNotMember)
         place = client
         return client

@@ -40,7 +40,7 @@ package final class ShardServer {
     /// Where clients accept no table older than this, idle leaders send as many heartbeats as others.
     private static let stalenessOfIdle = TimeSpan.milliseconds(1000)
 
-    package let settings: Settings
+    package private(set) var settings: Settings
     let replica: Replica
     let clients: ShardClients
     private let procedurePort: (any ProcedurePort)?
@@ -127,6 +127,22 @@ package final class ShardServer {
     package var awaited: AwaitedCompletions { replica.awaited }
 
     // MARK: Input
+
+    /// Takes up other nodes, another placement or other receivers. Limits and timing have to stay the same.
+    package func use(_ next: Settings) {
+        let areReceiversNew = next.receivers.map(\.keys) != settings.receivers.map(\.keys)
+        settings = next
+        clients.peers = next.peers
+        snapshots.others = next.peers
+        replica.use(firstMembers: next.firstMembers, otherNodes: next.otherNodes, preferredLeader: next.shard.preferredLeader)
+        if areReceiversNew {
+            // The new senders go on from what the log says, like those of a new leader.
+            senders.followLeader(nil)
+            senders = makeSenders()
+        }
+        carryOutRequests()
+        timing.requestTurn()
+    }
 
     package func received(_ envelope: Envelope) {
         isAtWork = true

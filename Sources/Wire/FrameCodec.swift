@@ -13,10 +13,10 @@ package final class FrameCodec {
     /// A checksum of the cluster's name and shards.
     private let shards: UInt64
     /// A hash of each node's name, by the node's number from 1. 0 where there is no node.
-    private let names: [UInt32]
+    private var names: [UInt32] = []
     private let newestVersion: UInt8
     private let supportedLevel: FeatureLevel
-    private var peers: [Peer]
+    private var peers: [Peer] = []
     /// The cluster's identity. It is fixed at the cluster's bootstrap, and stays the same for as long as the cluster exists. 0 while this
     /// node does not know it.
     package var clusterIdentity: UInt64 = 0
@@ -39,10 +39,14 @@ package final class FrameCodec {
         self.supportedLevel = supportedLevel
         let lines = [cluster.name] + cluster.originalRanges.map { "\($0.name): \($0.text)" }
         shards = Checksum.of(Array(lines.joined(separator: "\n").utf8))
-        var names = [UInt32](repeating: 0, count: cluster.placeCount)
+        addNodes(of: cluster)
+    }
+
+    /// A node keeps its number and its name for good.
+    package func addNodes(of cluster: ClusterDescription) {
+        names += repeatElement(0, count: max(0, cluster.placeCount - names.count))
+        peers += repeatElement(Peer(), count: names.count - peers.count)
         for node in cluster.nodes { names[Int(node.id.rawValue)] = UInt32(truncatingIfNeeded: Checksum.of(Array(node.name.utf8))) }
-        self.names = names
-        peers = Array(repeating: Peer(), count: names.count)
     }
 
     // MARK: Versions

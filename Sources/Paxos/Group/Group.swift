@@ -7,9 +7,9 @@ package struct Group: Hashable, Sendable {
     package let identity: ReplicaIdentity
     package internal(set) var settings: Settings
     /// The first members' nodes, from the cluster file.
-    package let firstMembers: [NodeID]
+    package internal(set) var firstMembers: [NodeID]
     /// The cluster's other nodes. They may have replicas of an older group, which must not get a second one beside it.
-    let otherNodes: [NodeID]
+    var otherNodes: [NodeID]
     /// The node that should lead.
     package var preferredLeader: NodeID?
     /// How the node's `NodeLeases` name this group. Without it, the group is never quiescent.

@@ -9,7 +9,7 @@ final class SnapshotExchange {
     static let needsMax = 8
 
     private let node: NodeID
-    private let others: [NodeID]
+    var others: [NodeID]
     private let port: any SnapshotPort
     private let timing: any TimingPort
     private let send: (ServiceMessage, NodeID) -> Void
