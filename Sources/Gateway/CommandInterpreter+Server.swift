@@ -39,7 +39,7 @@ extension CommandInterpreter {
     func clusterFile(_ arguments: Arguments) throws(RequestError) -> Action {
         guard arguments.count > 2 else { return .reply(.text(gateway.clusterFile)) }
         guard arguments.count == 3 else { throw .syntax }
-        return .administration(.takeClusterFile(text: arguments.text(2)))
+        return .administration(.node(.takeClusterFile(text: arguments.text(2))))
     }
 
     /// `DECREE REPLICA ADD|REMOVE shard`

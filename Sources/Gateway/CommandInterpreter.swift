@@ -167,6 +167,8 @@ final class CommandInterpreter {
         case .clusterMode: throw RequestError("ERR This instance has cluster support disabled")
         case .shutDown: throw RequestError("ERR clients can't stop a node: send SIGTERM to its process")
         case .decreeConfiguration: try clusterFile(arguments)
+        case .decreeMap: .administration(.node(.map((2..<arguments.count).map(arguments.text))))
+        case .decreeMiddle: .administration(.node(.middle(shard: arguments.text(2))))
         case .decreeMembers:
             .administration(.setMembers(shard: arguments.text(2), nodes: (3..<arguments.count).map(arguments.text)))
         case .decreeReplica: try replica(arguments)

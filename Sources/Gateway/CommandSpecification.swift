@@ -177,7 +177,7 @@ enum CommandVerb: Hashable, Sendable {
     case clientID, clientSetName, clientGetName, clientInfo, clientList, clientSetInfo, clientNoEvict, clientNoTouch
     case command, commandCount, commandDocs, commandInfo, commandKeys, commandList
     case configGet, info, time, decreeStatus, decreeConfiguration, decreeMembers, decreeReplace, decreeReplica, decreeSnapshot, decreeSplit,
-        decreeTrust
+        decreeTrust, decreeMap, decreeMiddle
     case get, set, setIfAbsent, getSet, getDelete, multiGet, multiSet, length, append
     case increment, decrement, incrementBy, decrementBy
     case getRange, setRange, incrementDecimal, multiSetIfAbsent, commonSubsequence

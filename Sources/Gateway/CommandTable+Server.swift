@@ -121,8 +121,14 @@ extension CommandTable {
             subcommands: [
                 .init(
                     "decree|config", .decreeConfiguration, arity: -2, [.admin] + plain, .server, since: "7.2.0",
-                    "Returns the cluster file with which the node has started; with a text, starts it again with that."),
+                    "Returns the cluster file with which the node runs; with a text, takes that file."),
                 help("decree", .server),
+                .init(
+                    "decree|map", .decreeMap, arity: -2, [.admin] + plain, .server, since: "7.2.0",
+                    "Returns the cluster's map as JSON; decree apply changes it with CHECK, SET, TAKE and FINISH."),
+                .init(
+                    "decree|middle", .decreeMiddle, arity: 3, [.admin] + plain, .server, since: "7.2.0",
+                    "Returns the key that halves this node's replica of a shard by size."),
                 .init(
                     "decree|members", .decreeMembers, arity: -4, [.admin] + plain, .server, since: "7.2.0",
                     "Changes which nodes have replicas of a shard; asked of the shard's leader, again until it is done."),

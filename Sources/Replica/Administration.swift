@@ -19,8 +19,8 @@ package enum AdministrationRequest: Hashable, Sendable {
     case removeReplica(shard: String)
     /// Moves the keys of a shard there from the one that has had them. Answered by `done` once they are there, and by `progress` until then.
     case takeKeys(shard: String)
-    /// Starts this node again with another cluster file. Answered by `done` before it begins.
-    case takeClusterFile(text: String)
+    /// Concerns the whole node.
+    case node(NodeRequest)
 }
 
 /// An `AdministrationRequest` whose shard and node have been found.
@@ -35,10 +35,10 @@ package enum ShardTask: Hashable, Sendable {
 
 /// What an operator can change of a node while it runs. Each completion is called once, on the caller's thread.
 package protocol NodeHost: AnyObject {
-    /// `ordinal` is the shard's place in the cluster.
+    /// `ordinal` is that of `Router.group`.
     func addReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
-    func takeClusterFile(_ text: String, completion: @escaping (AdministrationReply) -> Void)
+    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
 }
 
 package enum AdministrationReply: Hashable, Sendable {
@@ -68,14 +68,14 @@ extension Router {
             administer(shard, .setMembers(nodes), completion)
         case .takeKeys(let shard):
             withOrdinal(of: shard, completion) { ordinal in
-                let id = cluster.shards[ordinal].id
-                guard let source = cluster.shards.firstIndex(where: { $0.id == cluster.shards[ordinal].source }) else {
+                let id = group(ordinal).id
+                guard let source = cluster.shards.firstIndex(where: { $0.id == group(ordinal).source }) else {
                     return completion(.error("the cluster file does not say from which shard \(shard) gets its keys: write from: NAME"))
                 }
                 administer(source, cluster.shards[source].name, .giveKeys(to: id), completion)
             }
         case .addReplica(let shard): withOrdinal(of: shard, completion) { host?.addReplica(ofShard: $0, completion: completion) }
-        case .takeClusterFile(let text): host?.takeClusterFile(text, completion: completion)
+        case .node(let request): host?.perform(request, completion: completion)
         case .removeReplica(let shard): withOrdinal(of: shard, completion) { host?.removeReplica(ofShard: $0, completion: completion) }
         }
     }
@@ -102,7 +102,7 @@ extension Router {
     }
 
     private func withOrdinal(of name: String, _ completion: (AdministrationReply) -> Void, _ body: (Int) -> Void) {
-        guard let ordinal = cluster.shards.firstIndex(where: { $0.name == name }) else {
+        guard let ordinal = ordinal(ofGroup: name) else {
             let names = cluster.shards.prefix(16).map(\.name).joined(separator: ", ")
             return completion(.error("there is no shard of that name: the shards are \(names)"))
         }
@@ -114,7 +114,7 @@ extension Router {
     }
 
     private func administer(_ ordinal: Int, _ name: String, _ task: ShardTask, _ completion: @escaping (AdministrationReply) -> Void) {
-        shards[ordinal].administer(task) { [cluster] reply in
+        executor(ofGroup: ordinal).administer(task) { [cluster] reply in
             guard case .notLeader(let leader) = reply else { return completion(reply) }
             let leaderName = leader.flatMap { cluster.node($0)?.name }
             completion(

@@ -20,6 +20,7 @@ extension ClusterDescription {
         try validateAddresses()
         try validateShards()
         try validateRanges()
+        try validateFamilies()
     }
 
     private func validateNodes() throws(ClusterProblem) {
@@ -48,7 +49,7 @@ extension ClusterDescription {
     }
 
     private func validateShards() throws(ClusterProblem) {
-        var names: [ShardID: String] = [:]
+        var names = [Self.mapID: Self.mapName]
         for shard in shards {
             let field = "shards.\(shard.name)"
             try Self.validate(name: shard.name, field: field)

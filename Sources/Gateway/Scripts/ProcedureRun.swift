@@ -201,7 +201,7 @@ final class ProcedureRun {
     private func check(_ command: Command) throws(RequestError) {
         let named = command.keys.all
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
-        guard named.isEmpty ? engine.shardCount == 1 : named.allSatisfy(isHere) else {
+        guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }

@@ -19,7 +19,7 @@ package final class ScriptEngine: Sendable {
     }
 
     let parser: CommandParser
-    let shardCount: Int
+    let shardCount: Atomic<Int>
     /// A script that runs for longer is ended. The client's node waits for twice as long.
     let timeMax: TimeSpan
     /// Memory for the variables of a script, in bytes. A script that needs more is ended.
@@ -38,7 +38,7 @@ package final class ScriptEngine: Sendable {
         log: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         parser = CommandParser(settings: cluster.settings, limits: limits, wallClockMicroseconds: wallClockMicroseconds)
-        shardCount = cluster.shards.count
+        shardCount = Atomic(cluster.shards.count)
         timeMax = TimeSpan(nanoseconds: cluster.settings.requestTimeout.nanoseconds / 2)
         memoryMax = 64 << 20
         self.log = log

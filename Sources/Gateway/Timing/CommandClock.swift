@@ -19,7 +19,8 @@ final class CommandClock {
     private let eventLoop: any EventLoop
     private let shared: SharedGateway
     private let wallClockMicroseconds: @Sendable () -> UInt64
-    private let shardCount: Int
+    /// New shards shift the ordinals, so the times begin anew.
+    var shardCount: Int { didSet { if shardCount != oldValue { times = CommandTimes(shardCount: shardCount) } } }
     private(set) var times: CommandTimes
     private(set) var totals = CommandTotals()
     var slowLog = SlowLog.Settings()

@@ -43,14 +43,16 @@ package struct CommandTimes: Hashable, Sendable {
     }
 
     mutating func add(_ other: CommandTimes) {
-        for place in histograms.indices { histograms[place].add(other.histograms[place]) }
+        for place in histograms.indices where place < other.histograms.count { histograms[place].add(other.histograms[place]) }
         for place in failures.indices { failures[place] += other.failures[place] }
     }
 
     mutating func addFailure(_ failure: ServiceFailure) { failures[FailureReason(failure).rawValue] += 1 }
 
-    /// `shard` is its ordinal. Nil stands for the commands that concern no single shard.
-    package func histogram(_ kind: CommandKind, shard: Int?) -> DurationHistogram { histograms[place(kind, shard)] }
+    /// `shard` is its ordinal. Nil stands for the commands that concern no single shard. A shard may be newer than these times.
+    package func histogram(_ kind: CommandKind, shard: Int?) -> DurationHistogram {
+        place(kind, shard) < histograms.count ? histograms[place(kind, shard)] : DurationHistogram()
+    }
 
     /// All commands that concern keys.
     package var ofKeys: DurationHistogram {

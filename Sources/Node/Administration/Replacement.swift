@@ -20,7 +20,7 @@ package struct Replacement {
 
     /// Returns once the node's present incarnation votes in every shard.
     package mutating func run() throws(ExitFailure) {
-        var status = try ClusterStatus.gather(from: access)
+        var status = try ClusterStatus.gather(from: access).withMap
         try check(status)
         if shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
             say("\(node) votes in every shard already: there is nothing to replace")
@@ -44,7 +44,7 @@ package struct Replacement {
                         + "look with decree status, or run this again")
             }
             usleep(200_000)
-            status = try ClusterStatus.gather(from: access)
+            status = try ClusterStatus.gather(from: access).withMap
         }
     }
 

@@ -7,12 +7,13 @@ package struct ReplicaDirectory: Hashable, Sendable {
     let nodeDirectory: String
     package let owner: ReplicaOwner
 
-    /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open.
-    package init(nodeDirectory: String, owner: ReplicaOwner) throws(StorageError) {
+    /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open. `folder` lies in it, and is by default
+    /// named after the shard.
+    package init(nodeDirectory: String, owner: ReplicaOwner, folder: String? = nil) throws(StorageError) {
         guard !owner.shardName.isEmpty, !owner.shardName.hasPrefix("."), !owner.shardName.contains("/") else {
             throw StorageError(.other, "a shard's name is a directory's name: '\(owner.shardName)' can't be one")
         }
-        path = nodeDirectory + "/" + owner.shardName
+        path = nodeDirectory + "/" + (folder ?? owner.shardName)
         self.nodeDirectory = nodeDirectory
         self.owner = owner
     }
