@@ -28,7 +28,7 @@ package final class Gateway: LoopMember {
     /// The estimate that a client starts with before its first reply.
     var replyEstimate: ReplyEstimate
     package internal(set) var users = Users.everybody
-    /// The text of the cluster file with which the node has started, for nodes that join.
+    /// The text of the cluster file with which the node runs, for nodes that join.
     package var clusterFile = ""
     /// Empty. It is kept so that a push allocates no queue.
     var sparePushes: [Push] = []
@@ -80,6 +80,12 @@ package final class Gateway: LoopMember {
     }
 
     package var members: PerLoop<Gateway> { shared.gateways }
+
+    /// Has to be called at once when the service has got new shards.
+    package func shardsChanged() {
+        clock.shardCount = service.shardCount
+        scriptEngine?.shardCount.store(service.shardCount, ordering: .relaxed)
+    }
 
     /// Of the whole node.
     package var connectedClients: Int { shared.clientCount.load(ordering: .relaxed) }

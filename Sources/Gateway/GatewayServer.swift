@@ -3,13 +3,13 @@ import Glibc
 import Loops
 package import NIOCore
 import NIOPosix
-import Sharding
+package import Sharding
 import Sockets
 
 /// Accepts clients on one gateway's event loop, where every call is made, and deals them out to the gateways of all loops.
 package final class GatewayServer {
     package let gateway: Gateway
-    private let address: Address
+    private var address: Address
     private let eventLoop: any EventLoop
     private let group: any EventLoopGroup
     private let encryption: Encryption?
@@ -76,6 +76,13 @@ package final class GatewayServer {
                 gateway.onEveryLoop { $0.address = bound }
             }
             .nonisolated()
+    }
+
+    /// Listens at another address, and keeps the connections. After a failure it listens nowhere.
+    package func move(to next: Address) -> EventLoopFuture<Void> {
+        let closed = serverChannels.map { $0.close() }
+        (address, serverChannels) = (next, [])
+        return EventLoopFuture.andAllComplete(closed, on: eventLoop).assumeIsolated().flatMap { self.start() }.nonisolated()
     }
 
     private static let readByteCount = 4096

@@ -38,15 +38,10 @@ package struct NodeProcess {
                 await node.stop()
                 LineOutput.standardError.flush()
                 return
-            case .startAgain(let isReplaced):
-                log.notice("starts again with the new \(configurationPath)")
+            case .startAgain:
+                log.notice("starts again with new settings")
                 await node.stop()
-                do throws(ExitFailure) { node = try await start(requests, manager, log) } catch {
-                    guard isReplaced else { throw error }
-                    log.error("can't start with the new \(configurationPath), and goes back to the former one: \(error)")
-                    OwnClusterFile.putBack(configurationPath)
-                    node = try await start(requests, manager, log)
-                }
+                node = try await start(requests, manager, log)
             }
         }
     }

@@ -1,7 +1,11 @@
 import Foundation
+import Sharding
 
 /// Finds the replicas in a node's directory.
 enum ReplicaPaths {
+    /// One level deeper than the shards, so that no program or script takes the map for one of them.
+    static let mapFolder = ClusterDescription.mapName + "/replica"
+
     /// Ascending. This includes replicas that have lost their ledger.
     static func all(in directory: String) throws(ExitFailure) -> [String] {
         let names: [String]

@@ -3,7 +3,6 @@ import Foundation
 import Gateway
 package import KeyValue
 package import Logging
-import NIOCore
 package import Replica
 package import Sharding
 import Synchronization
@@ -11,31 +10,33 @@ import Synchronization
 /// A node whose files and ports are open.
 package final class RunningNode: Sendable {
     package let settings: ClusterSettings
+    private let requests: NodeRequests
     private let storage: NodeStorage
     private let runtime: NodeRuntimeHandle
-    private let port: MonitoringPort?
+    private let following: Task<Void, Never>
+    private let polling: Task<Void, Never>
     private let watching: Task<Void, Never>
     private let log: Logger
     private let isStopped = Mutex(false)
 
-    /// `manager` is told which shards the node leads. `startAgain` is called once the cluster file is another one, and has to stop this node and start it
-    /// again; it is told whether there was a former file to put back. Without it, the node refuses new files. Without `eventLoops`, their
+    /// `manager` is told which shards the node leads. `startAgain` is called once the settings are other ones, and has to stop this node and start it
+    /// again. Without it, the node keeps its settings. Without `eventLoops`, their
     /// number follows the cores.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        startAgain: (@Sendable (Bool) -> Void)? = nil
+        startAgain: (@Sendable () -> Void)? = nil
     ) async throws(ExitFailure) {
         let (loopCount, range) = (eventLoops ?? LoopPlacement.defaultCount(), LoopPlacement.countRange)
         guard range.contains(loopCount) else {
             throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
         }
         let openFiles = OpenFiles.withRaisedLimit()
-        let (cluster, node) = try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
+        let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
+        let (cluster, node) = (configuration.cluster, configuration.node)
         let (access, users) = try AccessFiles.read(configurationPath, cluster, node)
-        let placement = LoopPlacement(count: loopCount, cluster, node: node.id)
+        let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
-        let storage = try NodeStorage(
-            directory: directory, cluster: cluster, node: node, mailboxes: placement.owners.map { mailboxes[$0] }, log: log)
+        let storage = try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
         let usualMax = GatewayLimits().clientsMax
@@ -47,14 +48,12 @@ package final class RunningNode: Sendable {
                 to \(usualMax)
                 """)
         }
-        let file = OwnClusterFile(
-            text: (try? FileText.read(configurationPath)) ?? "", path: configurationPath, nodeName: nodeName, directory: directory,
-            cluster: cluster, startAgain: startAgain)
+        let requests = NodeRequests()
         let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name))
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
         let parts = NodeParts(
-            cluster: cluster, node: node, placement: placement, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
-            encryption: access.encryption, file: file, manager: manager, log: log)
+            groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
+            encryption: access.encryption, fileText: configuration.text, requests: requests, manager: manager, log: log)
         do {
             runtime = try await .start(parts, clientsMax: clientsMax, users: users)
         } catch {
@@ -67,19 +66,15 @@ package final class RunningNode: Sendable {
         self.storage = storage
         self.log = log
         watching = Self.watch(access, runtime, log)
-        port = MonitoringPort(cluster: cluster, node: node, disk: disk, storage: storage, runtime: runtime, log: log)
+        self.requests = requests
+        let follower = MapFollower(configuration, parts, runtime, startAgain: startAgain)
+        following = Task { await follower.run() }
+        polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
     }
 
     /// Carries out a command of this process, for any key of the cluster.
     package func execute(_ command: Command) async -> ServiceReply {
-        // Under the lock, so that no command comes to an event loop that has ended.
-        let answer = isStopped.withLock { $0 ? nil : runtime.execute(command) }
-        guard let answer else { return .failed(.unavailable("this node has stopped: nothing has happened")) }
-        do {
-            return try await answer.get()
-        } catch {
-            return .failed(.indeterminate("\(error)"))
-        }
+        await runtime.execute(command, at: .shards)
     }
 
     /// Hands leadership over, answers what is under way and closes the files. Only the first call does it.
@@ -90,7 +85,9 @@ package final class RunningNode: Sendable {
         }
         guard isFirst else { return }
         watching.cancel()
-        await port?.stop()
+        polling.cancel()
+        requests.finish()
+        await following.value
         if await !runtime.stop() { log.warning("stopping took too long: going on without") }
         storage.close()
         log.notice("stopped")

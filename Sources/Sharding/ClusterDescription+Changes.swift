@@ -1,19 +1,29 @@
+import Paxos
+
 extension ClusterDescription {
-    /// False if another cluster file only places replicas elsewhere. These move while nodes run.
-    package func needsRestart(for next: ClusterDescription) -> Bool { withoutPlacement != next.withoutPlacement }
+    /// A running node takes up other nodes, shards, addresses, families and users. It starts again for all other settings.
+    package func needsRestart(for next: ClusterDescription) -> Bool {
+        var own = settings
+        own.families = next.settings.families
+        return own != next.settings || encryption != next.encryption
+    }
+
+    /// These nodes, shards and families, with what a node that runs with `running` keeps until it starts again.
+    package func withSettings(of running: ClusterDescription) -> ClusterDescription {
+        var kept = running.settings
+        kept.families = settings.families
+        return ClusterDescription(name: name, nodes: nodes, shards: shards, settings: kept).withAccess(of: running)
+    }
+
+    package func withAccess(of other: ClusterDescription) -> ClusterDescription {
+        ClusterDescription(name: name, nodes: nodes, shards: shards, settings: settings, encryption: other.encryption, users: other.users)
+    }
 
     /// Whether another cluster file lets the same users and nodes in.
     package func hasAccess(of other: ClusterDescription) -> Bool { encryption == other.encryption && plainUsers == other.plainUsers }
 
     /// Wherever they stand in the file.
     private var plainUsers: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }
-
-    private var withoutPlacement: ClusterDescription {
-        let shards = shards.map {
-            ShardDescription(id: $0.id, name: $0.name, keys: $0.keys, preferredLeader: $0.preferredLeader, source: $0.source)
-        }
-        return ClusterDescription(name: name, nodes: nodes, shards: shards, settings: settings, encryption: encryption, users: plainUsers)
-    }
 
     /// Why the nodes of this cluster can't go on with another cluster file. Nil if they can. While some have the old file and some the new one, they
     /// work together.
@@ -29,9 +39,26 @@ extension ClusterDescription {
             }
         }
         let (former, ranges) = (originalRanges.map { "\($0.name) \($0.text)" }, next.originalRanges.map { "\($0.name) \($0.text)" })
-        guard former != ranges else { return nil }
+        guard former != ranges else { return obstacle(toSplitsOf: next) }
         let changed = ranges.first { !former.contains($0) } ?? former.first { !ranges.contains($0) } ?? ""
         return
             "it gives keys to other shards than before (\(changed)): a new shard gets its keys from another one, which it names with from:"
+    }
+
+    /// A router asks a shard's source for the keys first. A source that never had them would answer from nothing.
+    private func obstacle(toSplitsOf next: ClusterDescription) -> String? {
+        let nextShards = Dictionary(uniqueKeysWithValues: next.shards.map { ($0.id, $0) })
+        for shard in shards where nextShards[shard.id]?.source != shard.source || nextShards[shard.id]?.keys.lower != shard.keys.lower {
+            return "it takes back the split that made \(shard.name): keep that shard, its first key and its from:; DECREE CONFIG shows them"
+        }
+        // This cluster may be several splits behind. Each shard comes behind its source.
+        var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })
+        for shard in next.shards where origins[shard.id] == nil {
+            guard let origin = shard.source.flatMap({ origins[$0] }), origin.keys.contains(shard.keys.lower) else {
+                return "\(shard.name) names a shard after from: that does not have its keys: name the one that has them now"
+            }
+            origins[shard.id] = origin
+        }
+        return nil
     }
 }

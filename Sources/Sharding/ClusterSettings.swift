@@ -16,6 +16,7 @@ package struct ClusterSettings: Hashable, Sendable {
 
     /// Which changes of keys are published, in the letters of Redis's `notify-keyspace-events`.
     package var keyspaceEvents = ""
+    package var families = KeyFamilies()
 
     /// How many chosen slots stay in each replica's log for replicas that fall behind. More stay while a follower that was connected
     /// lately, or a snapshot's receiver, needs them.

@@ -51,6 +51,17 @@ extension KeyRange {
         upper == successor(ofPrefix: lower) ? escaped(lower) + "*" : escaped(lower) + ".." + escaped(upper ?? [])
     }
 
+    /// The two ranges that a split at `key` makes of this one, as a cluster file has them between single quotes.
+    package func halves(at key: [UInt8]) -> (lower: String, upper: String) {
+        func plain(_ bytes: [UInt8]) -> String {
+            bytes.map { byte in
+                let isPlain = 0x20...0x7E ~= byte && !"*.'\\".utf8.contains(byte)
+                return isPlain ? String(Unicode.Scalar(byte)) : (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
+            }.joined()
+        }
+        return (plain(lower) + ".." + plain(key), plain(key) + ".." + plain(upper ?? []))
+    }
+
     private static func escaped(_ bytes: [UInt8]) -> String {
         var text = ""
         for scalar in String(decoding: bytes, as: UTF8.self).unicodeScalars {

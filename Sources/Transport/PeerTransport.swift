@@ -43,15 +43,17 @@ package final class PeerTransport: NetworkPort {
     let handlers: TransportHandlers
     let codec: FrameCodec
     let counts: CounterBox
-    private let address: Address
+    private var address: Address
+    private let lookUp: NameLookup.Function
+    private var peerAddresses: [NodeID: Address] = [:]
     let eventLoop: any EventLoop
     private let usesDatagrams: Bool
     let encryption: Encryption?
     /// By node id, as in the cluster file.
-    let names: [String]
+    private(set) var names: [String] = []
 
     /// By node id; nil at 0 and for this node.
-    private(set) var links: [PeerLink?]
+    private(set) var links: [PeerLink?] = []
     /// Connections that other nodes have dialled.
     var inbound: [ObjectIdentifier: StreamHandler] = [:]
 
@@ -74,20 +76,34 @@ package final class PeerTransport: NetworkPort {
         self.limits = limits
         self.handlers = handlers
         self.eventLoop = eventLoop
-        let codec = FrameCodec(cluster: description, node: node)
-        let counts = CounterBox(log: handlers.log)
-        let usesDatagrams = description.settings.transport == .udp
-        self.codec = codec
-        self.counts = counts
-        self.usesDatagrams = usesDatagrams
+        codec = FrameCodec(cluster: description, node: node)
+        counts = CounterBox(log: handlers.log)
+        usesDatagrams = description.settings.transport == .udp
         self.encryption = encryption
-        names = (0..<description.placeCount).map { description.node(NodeID(rawValue: UInt16($0)))?.name ?? "" }
+        self.lookUp = lookUp
         address = own.listening(for: own.peer)
-        links = (0..<description.placeCount).map { place in
-            guard let peer = description.node(NodeID(rawValue: UInt16(place))), peer.id != node else { return nil }
-            return PeerLink(
-                peer: peer, codec: codec, usesDatagrams: usesDatagrams, limits: limits, encryption: encryption, eventLoop: eventLoop,
-                counts: counts, lookUp: lookUp)
+        usePeers(of: description)
+    }
+
+    /// Follows nodes that have come, gone or moved. The links to all others stay as they are.
+    package func usePeers(of description: ClusterDescription) {
+        codec.addNodes(of: description)
+        links += repeatElement(nil, count: max(0, description.placeCount - links.count))
+        names = links.indices.map { description.node(NodeID(rawValue: UInt16($0)))?.name ?? "" }
+        for place in links.indices {
+            let id = NodeID(rawValue: UInt16(place))
+            let peer = id == codec.node ? nil : description.node(id)
+            guard peer?.peer != peerAddresses[id] else { continue }
+            peerAddresses[id] = peer?.peer
+            links[place]?.stop()
+            // The peer dials again, and so gives the new link a key for its datagrams.
+            for stream in inbound.values where stream.sender == id { stream.close() }
+            links[place] = peer.map {
+                PeerLink(
+                    peer: $0, codec: codec, usesDatagrams: usesDatagrams, limits: limits, encryption: encryption, eventLoop: eventLoop,
+                    counts: counts, lookUp: lookUp)
+            }
+            if ticker != nil { links[place]?.start() }
         }
     }
 
@@ -157,6 +173,17 @@ package final class PeerTransport: NetworkPort {
             }
         }
         return promise.futureResult
+    }
+
+    /// Listens at another address, and keeps the connections. After a failure it listens nowhere. The next tick opens the datagram socket.
+    package func move(to next: Address) -> EventLoopFuture<Void> {
+        let channels = listeners + [datagramSocket].compactMap { $0 }
+        (address, listeners, datagramSocket, datagramSender) = (next, [], nil, nil)
+        return EventLoopFuture.andAllComplete(channels.map { $0.close() }, on: eventLoop).assumeIsolated()
+            .flatMap { self.listen() }
+            .map { self.listeners = $0 }
+            .flatMapErrorThrowing { throw self.bindError($0, "TCP") }
+            .nonisolated()
     }
 
     /// Closes everything. After this returns, nothing is received. Once the future completes, the ports are free.
@@ -268,7 +295,7 @@ package final class PeerTransport: NetworkPort {
     }
 
     func forgetDatagramSocket() {
-        guard !isStopped else { return }
+        guard !isStopped, datagramSocket != nil else { return }
         datagramSocket = nil
         datagramSender = nil
         counts.value.sendErrors += 1

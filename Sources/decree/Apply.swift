@@ -5,7 +5,7 @@ struct Apply: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Change a running cluster to what the cluster file says.",
         discussion: """
-            The command gives the file to the nodes, splits shards, and moves replicas. It first prints what it is going to do. It can be \
+            The command writes the file into the map, splits shards, and moves replicas and leaders. It first prints what it is going to do. It can be \
             interrupted at any time, and run again from anywhere.
             """)
 
@@ -18,10 +18,14 @@ struct Apply: ParsableCommand {
     @Option(help: ArgumentHelp("How long a move may stand still.", valueName: "seconds"))
     var wait = 60
 
+    @Option(help: "Refuse if the map has changed since this epoch, which --plan shows.")
+    var epoch: Int?
+
     @OptionGroup var login: Login
 
     func run() throws {
-        var change = try ClusterChange(configurationPath: config, access: login.access(endpoint: ""), waitSeconds: wait, say: printNow)
+        var change = try ClusterChange(
+            configurationPath: config, access: login.access(endpoint: ""), epoch: epoch, waitSeconds: wait, say: printNow)
         if try change.showPlan(), !plan { try change.run() }
     }
 }

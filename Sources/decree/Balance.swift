@@ -9,9 +9,15 @@ struct Balance: ParsableCommand {
     @Option(help: "The cluster file.", completion: .file())
     var config: String
 
+    @Flag(help: "Only print what to change. The command never does more.")
+    var plan = false
+
+    @Option(help: ArgumentHelp("Print the lines that split this shard in the middle, whatever its size.", valueName: "shard"))
+    var split: [String] = []
+
     @OptionGroup var login: Login
 
     func run() throws {
-        for line in try ClusterBalance.report(path: config, login.access(endpoint: "")) { print(line) }
+        for line in try ClusterBalance.report(path: config, splitting: split, login.access(endpoint: "")) { print(line) }
     }
 }

@@ -38,7 +38,7 @@ struct Serve: AsyncParsableCommand {
     func run() async throws {
         let config = config ?? data + "/cluster.yaml"
         if let join {
-            try JoinedCluster(access: login.access(endpoint: join), nodeName: node).takeFile(to: config) {
+            try JoinedCluster(access: login.access(endpoint: join), nodeName: node).takeFile(to: config, directory: data) {
                 LineOutput.standardError.write("decree: \($0)")
             }
         }

@@ -27,6 +27,7 @@ extension ClusterTests {
         let upgraded = monotonicNanoseconds()
         for node in cluster.nodes {
             expectLevel(1, cluster, before: node)
+            cluster.expect(cluster.nodes.allSatisfy { cluster.status($0)?.map?.epoch ?? 0 == 0 }, "there is a map before the last upgrade")
             cluster.use(nil, for: node)
             try restart(node, cluster, load)
             // The new program is killed soon after its start. It leaves an old table and log, or half migrated ones.
@@ -43,6 +44,7 @@ extension ClusterTests {
         let isRaised = Deadline(30).wait { levels(cluster) == [2, 2, 2, 2, 2, 2] }
         cluster.expect(isRaised, "every node is upgraded, and the shards' levels are \(levels(cluster))")
         for node in cluster.nodes { try expectNewCommand(":1", node, cluster) }
+        cluster.expect(Deadline(30).wait { cluster.nodes.allSatisfy { cluster.status($0)?.map?.epoch == 1 } }, "the cluster gets no map")
         _ = load.waitForProgress(300, seconds: 30)
         load.stop()
         try load.expectNothingLost(cluster, "upgrade, seed \(seed)")

@@ -2,12 +2,12 @@ import Foundation
 import RESP
 import Sharding
 
-/// `decree apply`: gives nodes the cluster file, splits shards, and brings their replicas to the nodes that the file names, while the cluster serves.
+/// `decree apply`: writes the cluster file into the map, splits shards, and brings their replicas to the nodes that the file names, while the cluster serves.
 package struct ClusterChange {
     private let cluster: ClusterDescription
     private let path: String
     private let access: NodeAccess
-    private let rollout: FileRollout
+    private let map: MapChange
     private let waitSeconds: Int
     private let say: (String) -> Void
     /// What was last said of each shard.
@@ -25,58 +25,67 @@ package struct ClusterChange {
     /// A node that removes a replica first lets its clients' commands finish.
     private static let removingSeconds = 30
 
-    /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` says how long a move may stand still.
-    package init(configurationPath: String, access: NodeAccess, waitSeconds: Int, say: @escaping (String) -> Void) throws(ExitFailure) {
-        cluster = try ClusterFile.cluster(at: configurationPath)
+    /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` says how long a move may stand still. With `epoch`,
+    /// the map has to be at that one.
+    package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int, say: @escaping (String) -> Void)
+        throws(ExitFailure)
+    {
+        let file = try ParsedFile(path: configurationPath)
+        cluster = file.cluster
         path = configurationPath
         self.access = access
-        rollout = try FileRollout(path: configurationPath, cluster: cluster, access: access)
+        map = try MapChange(file, path: configurationPath, access: access, waitSeconds: waitSeconds)
+        if let epoch, epoch != map.former.epoch, map.former.rows != file.rows { throw MapFollower.overtaken }
         self.waitSeconds = waitSeconds
         self.say = say
     }
 
     /// Says what is going to happen. Returns false if there is nothing to do.
     package func showPlan() throws(ExitFailure) -> Bool {
-        let status = ClusterStatus.gather(cluster, access)
+        let status = map.status().withMap
         try check(status)
-        let restarted = rollout.restarted
-        // New nodes can join only once the others have the file.
-        if restarted.isEmpty {
-            try checkMajorities(status)
-        } else {
-            say("\(restarted.joined(separator: ", ")): will start again with \(path), one after the other; their clients have to reconnect")
-        }
-        let keyMoves = keyMoves(status)
+        // New nodes can join only once the map has them.
+        if let obstacle = missingMajority(status, among: map.running) { throw .unavailable(obstacle) }
         // A shard that no node knows yet begins where it is wanted.
-        let moves = moves(status).filter { restarted.isEmpty || !$0.present.isEmpty }
-        for move in keyMoves { say(move.description) }
-        for move in moves { say(move.description) }
-        let isDone = restarted.isEmpty && keyMoves.isEmpty && moves.isEmpty
-        if isDone { say("every shard is where \(path) wants it: there is nothing to do") }
-        return !isDone
+        let known = Set(map.running.shards.map(\.name))
+        let moves = moves(status).filter { known.contains($0.shard) || !$0.present.isEmpty }
+        let leaders = leaderMoves(status).map { "\($0.shard): \($0.line)" }
+        let lines = map.plan + keyMoves(status).map(\.description) + moves.map(\.description) + leaders
+        for line in lines { say(line) }
+        if lines.isEmpty { say("every shard is where \(path) wants it: there is nothing to do") }
+        return !lines.isEmpty
     }
 
     /// Returns once every shard is where it should be.
     package mutating func run() throws(ExitFailure) {
-        try rollout.run(waitSeconds: waitSeconds, say: say)
-        try checkMajorities(ClusterStatus.gather(cluster, access))
+        try moveMapFromRemovedNodes()
+        try map.run(say: say)
+        try map.wait { missingMajority(map.status(), among: cluster) }
         var deadline = time(nil) + waitSeconds
         while true {
-            let status = ClusterStatus.gather(cluster, access)
+            let status = map.status().withMap
+            guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw MapFollower.overtaken }
+            addFirstReplicas(status)
             let keyMoves = keyMoves(status)
             // A shard whose keys move stays where it is until then.
             let splitting = Set(keyMoves.flatMap { [$0.shard, $0.source] })
             let moves = moves(status).filter { !splitting.contains($0.shard) }
-            if moves.isEmpty, keyMoves.isEmpty { return say("every shard is where \(path) wants it") }
+            let busy = splitting.union(moves.map(\.shard))
+            let leaders = leaderMoves(status).filter { !busy.contains($0.shard) }
+            if busy.isEmpty, leaders.isEmpty {
+                try map.finish()
+                return say("every shard is where \(path) wants it")
+            }
             // Moves that have begun come first.
             let begun = moves.filter { said[$0.shard] != nil }
             let current = (begun + moves.filter { said[$0.shard] == nil }).prefix(Self.movesMax)
             let before = said
-            for move in keyMoves.prefix(Self.movesMax) { perform(move) }
+            for move in keyMoves.prefix(Self.movesMax) { perform(move, status) }
             for move in current { perform(move, status) }
+            for (shard, line) in leaders where said.updateValue(line, forKey: shard) != line { say("\(shard): \(line)") }
             if said != before { deadline = time(nil) + waitSeconds }
             guard time(nil) < deadline else {
-                let names = (keyMoves.map(\.shard) + current.map(\.shard)).joined(separator: ", ")
+                let names = (keyMoves.map(\.shard) + current.map(\.shard) + leaders.map(\.shard)).joined(separator: ", ")
                 throw .unavailable("nothing has moved for \(waitSeconds) s: \(names); look with decree status, and run this again")
             }
             usleep(Self.interval)
@@ -86,39 +95,60 @@ package struct ClusterChange {
     private func keyMoves(_ status: ClusterStatus) -> [KeyMove] { cluster.shards.compactMap { KeyMove($0, of: cluster, status) } }
 
     private func moves(_ status: ClusterStatus) -> [ReplicaMove] {
-        cluster.shards.map { ReplicaMove($0, of: cluster, status) }.filter { !$0.steps.isEmpty }
+        ([mapGroup(among: cluster.nodes, status)] + cluster.shards).map { ReplicaMove($0, of: cluster, status) }.filter {
+            !$0.steps.isEmpty
+        }
     }
+
+    /// The map does not wait for a node that is away.
+    private func mapGroup(among nodes: [NodeDescription], _ status: ClusterStatus) -> ShardDescription {
+        let voters = status.mapVoters
+        return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
+    }
+
+    /// Leaders hand over by themselves, to a node that runs and keeps up.
+    private func leaderMoves(_ status: ClusterStatus) -> [(shard: String, line: String)] {
+        cluster.shards.compactMap { shard in
+            guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.answers(wanted),
+                let leader = status.leader(of: shard.name), leader != wanted
+            else { return nil }
+            return (shard.name, "leadership goes from \(leader) to \(wanted)")
+        }
+    }
+
+    private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }
 
     // MARK: Before anything is changed
 
     private func check(_ status: ClusterStatus) throws(ExitFailure) {
-        guard status.nodes.contains(where: { $0.status != nil }) else {
-            throw .unavailable("no node of \(path) answers: \(status.nodes.first?.error ?? "it names none")")
+        if !removed.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
+        for shard in cluster.shards {
+            try check(shard, status)
+            try checkSource(of: shard, status)
         }
-        for node in status.nodes {
-            guard let document = node.status else { continue }
-            guard document.cluster == cluster.name else {
-                throw .configuration("\(node.client) belongs to cluster \(document.cluster), and \(path) describes \(cluster.name)")
-            }
-            let (nodes, shards) = (document.nodes.map(\.name), document.shards.map { "\($0.name) (\($0.keys))" })
-            let areSame = nodes == cluster.nodes.map(\.name) && shards == cluster.shards.map { "\($0.name) (\($0.keys.text))" }
-            guard areSame || rollout.restarted.contains(node.name) else {
-                throw .configuration(
-                    "\(node.name) runs with another cluster file, which has the nodes \(nodes.joined(separator: ", ")) and the shards "
-                        + "\(shards.prefix(16).joined(separator: ", ")): give it \(path), start it again, and run this again")
-            }
+    }
+
+    private func checkRemovals(_ status: ClusterStatus) throws(ExitFailure) {
+        let removed = removed
+        for shard in map.running.shards {
+            let replicas = status.nodes.compactMap { status.replica(of: shard.name, on: $0.name) }.filter(\.hasReplica)
+            let voters = replicas.max { $0.configuration < $1.configuration }?.voters
+            let placed = map.running.nodes(of: shard).compactMap { map.running.node($0)?.name }
+            guard let node = (voters ?? placed).first(where: removed.contains) else { continue }
+            throw .configuration("\(node) still has a replica of \(shard.name): keep the node in \(path) until decree apply has moved that")
         }
-        for shard in cluster.shards { try check(shard, status) }
+    }
+
+    /// A shard can pass on only keys that it has, and a split can't be taken back.
+    private func checkSource(of shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
+        guard !map.running.shards.contains(where: { $0.id == shard.id }),
+            let source = cluster.shards.first(where: { $0.id == shard.source }),
+            let move = KeyMove(source, of: cluster, status)
+        else { return }
+        throw .configuration("\(source.name) has yet to get its keys from \(move.source): finish that split before you add \(shard.name)")
     }
 
     private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
-        // Only a node with the former file still knows the name of a removed one.
-        let voters = rollout.restarted.compactMap { status.replica(of: shard.name, on: $0) }.max { $0.configuration < $1.configuration }?
-            .voters
-        if let removed = voters?.first(where: { cluster.node(named: $0) == nil }) {
-            throw .configuration(
-                "\(removed) still has a replica of \(shard.name): keep the node in \(path) until decree apply has moved that")
-        }
         let move = ReplicaMove(shard, of: cluster, status)
         guard Set(move.present) != Set(move.wanted), !move.present.isEmpty else { return }
         func datacenters(_ names: [String]) -> Set<String> { Set(names.compactMap { cluster.node(named: $0)?.datacenter }) }
@@ -128,24 +158,52 @@ package struct ClusterChange {
         }
     }
 
-    private func checkMajorities(_ status: ClusterStatus) throws(ExitFailure) {
+    /// Only the nodes of `known` have to answer.
+    private func missingMajority(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
         for move in moves(status) where Set(move.present) != Set(move.wanted) && !move.present.isEmpty {
-            let silent = move.wanted.filter { name in status.nodes.contains { $0.name == name && $0.status == nil } }
-            guard silent.count * 2 < move.wanted.count else {
-                throw .unavailable(
-                    "\(move.shard) would lose its majority: \(silent.joined(separator: ", ")) do not answer; start them, and run this again"
-                )
-            }
+            let silent = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
+            guard silent.count * 2 >= move.wanted.count else { continue }
+            return "\(move.shard) would lose its majority: \(silent.joined(separator: ", ")) do not answer; start them, and run this again"
         }
+        return nil
     }
 
     // MARK: Steps
 
-    private mutating func perform(_ move: KeyMove) {
+    /// Nobody talks to a removed node, so the map has to leave it before.
+    private mutating func moveMapFromRemovedNodes() throws(ExitFailure) {
+        let (map, removed) = (map, removed)
+        guard !removed.isEmpty else { return }
+        try map.wait {
+            let status = ClusterStatus.gather(map.running, access).withMap
+            let move = ReplicaMove(
+                mapGroup(among: map.running.nodes.filter { !removed.contains($0.name) }, status), of: map.running, status)
+            guard !move.steps.isEmpty else { return nil }
+            perform(move, status)
+            return "the map has not left \(removed.joined(separator: ", ")): look with decree status, and run this again"
+        }
+    }
+
+    /// A new shard waits for all of its first members. Some may have been named only after they had learnt of the shard.
+    private func addFirstReplicas(_ status: ClusterStatus) {
+        for shard in cluster.shards where shard.source != nil && status.leader(of: shard.name) == nil {
+            for node in cluster.nodes(of: shard).compactMap({ cluster.node($0)?.name })
+            where status.replica(of: shard.name, on: node)?.hasReplica == false {
+                _ = ask(node, ["REPLICA", "ADD", shard.name], status)
+            }
+        }
+    }
+
+    private mutating func perform(_ move: KeyMove, _ status: ClusterStatus) {
         var line = "\(move.source) has no leader at the moment"
-        if let leader = move.leader {
+        let awaited = Set(status.nodes.flatMap { status.replica(of: move.shard, on: $0.name)?.waitingFor ?? [] }).filter {
+            !status.answers($0)
+        }
+        if !awaited.isEmpty, status.leader(of: move.shard) == nil {
+            line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
+        } else if let leader = move.leader {
             do throws(QueryError) {
-                let reply = try answer(of: leader, ["SPLIT", move.shard])
+                let reply = try status.ask(leader, ["SPLIT", move.shard], access)
                 line = reply == .ok ? "has its keys" : reply.text ?? "\(reply)"
             } catch {
                 line = "\(leader): \(error)"
@@ -199,16 +257,11 @@ package struct ClusterChange {
     /// Sends one of Decree's own commands. Returns why it was not carried out; nil if it was.
     private func ask(_ node: String, _ words: [String], seconds: Int = 5, _ status: ClusterStatus) -> String? {
         do throws(QueryError) {
-            _ = try answer(of: node, words, seconds: seconds)
+            _ = try status.ask(node, words, access, seconds: seconds)
             return nil
         } catch {
             return "\(node): \(error)"
         }
     }
 
-    private func answer(of node: String, _ words: [String], seconds: Int = 5) throws(QueryError) -> RESPValue {
-        guard let address = cluster.node(named: node)?.client else { throw QueryError("the cluster file does not have it") }
-        var client = try NodeClient(address, access)
-        return try client.ask(["DECREE"] + words, timeoutSeconds: seconds)
-    }
 }

@@ -1,5 +1,6 @@
 import Foundation
 import Paxos
+import Sharding
 import Storage
 
 /// `decree verify`: checks everything that can be checked in a node's files, or in those of one replica, while the node is down.
@@ -14,12 +15,15 @@ package struct DirectoryVerification {
     package init(of directory: String) throws(ExitFailure) {
         let path = directory.count > 1 && directory.hasSuffix("/") ? String(directory.dropLast()) : directory
         let isReplica = ReplicaPaths.isReplica(path)
-        let nodeDirectory = isReplica ? (URL(fileURLWithPath: path).deletingLastPathComponent().path) : path
+        let parent = URL(fileURLWithPath: path).deletingLastPathComponent()
+        let isMap = parent.lastPathComponent == ClusterDescription.mapName
+        let nodeDirectory = isReplica ? (isMap ? parent.deletingLastPathComponent() : parent).path : path
+        let map = ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica)
         guard !RestoreMark.stands(in: nodeDirectory) else { throw .inputOutput(RestoreMark.problem(nodeDirectory)) }
         let replicas = isReplica ? [path] : try ReplicaPaths.all(in: path)
         let lock: NodeLock
         do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch { throw ExitFailure(error) }
-        let findings = withExtendedLifetime(lock) { replicas.flatMap(Self.findings) }
+        let findings = withExtendedLifetime(lock) { (replicas + map).flatMap(Self.findings) }
         lines = findings.map(Self.text)
         replicaCount = replicas.count
         damagedCount = findings.count { $0.severity == .damaged }

@@ -15,7 +15,7 @@ package struct TableTrust {
     }
 
     package func run(say: (String) -> Void) throws(ExitFailure) {
-        let status = try ClusterStatus.gather(from: access)
+        let status = try ClusterStatus.gather(from: access).withMap
         if let shard, !status.shardNames.contains(shard) {
             throw .configuration("there is no shard '\(shard)': the shards are \(status.shardNames.joined(separator: ", "))")
         }

@@ -19,7 +19,13 @@ package struct StartCheck {
                 findings = ClusterFindings.all(of: try ClusterFile.cluster(at: configurationPath))
                 return
             }
-            let (cluster, node) = try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
+            let own = try directory.map { directory throws(ExitFailure) in
+                try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
+            }
+            let (cluster, node) =
+                if let own { (cluster: own.cluster, node: own.node) } else {
+                    try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
+                }
             let access = try Self.access(configurationPath, cluster, node)
             let directoryFindings = directory.map { DirectoryFindings(of: $0, cluster: cluster, node: node) }
             let ports = directoryFindings?.isInUse == true ? [] : Self.ports(of: node, cluster.settings)

@@ -15,10 +15,14 @@ extension ClusterFile {
         at path: String, named name: String
     ) throws(ExitFailure) -> (cluster: ClusterDescription, node: NodeDescription) {
         let cluster = try cluster(at: path)
+        return (cluster, try node(named: name, in: cluster, of: path))
+    }
+
+    static func node(named name: String, in cluster: ClusterDescription, of path: String) throws(ExitFailure) -> NodeDescription {
         guard let node = cluster.node(named: name) else {
             let names = cluster.nodes.map(\.name).joined(separator: ", ")
             throw .configuration("\(path) has no node '\(name)': the nodes are \(names)")
         }
-        return (cluster, node)
+        return node
     }
 }

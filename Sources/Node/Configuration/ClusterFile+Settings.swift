@@ -28,6 +28,7 @@ extension ClusterFile {
             }
             settings.keyspaceEvents = events
         }
+        if let delimiter = try fields.optionalText("family-delimiter") { settings.families = KeyFamilies(delimiter: delimiter) }
         if var limits = try fields.optionalMapping("limits") {
             if let bytes = try limits.size("key-bytes", within: keyBytesLimit) { settings.keyBytesMax = bytes }
             if let bytes = try limits.size("value-bytes", within: valueBytesLimit) { settings.valueBytesMax = bytes }

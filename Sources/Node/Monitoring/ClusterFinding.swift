@@ -37,7 +37,7 @@ extension ClusterStatus {
     /// The worst first. `silence` says of each node that does not answer since when.
     package func findings(silence: [String: String]) -> [ClusterFinding] {
         let all = shardNames.enumerated().flatMap { row($0).findingsOfShard($1) } + nodes.flatMap { findings(of: $0, silence) }
-        return all.worstFirst
+        return (all + findingsOfChanges).worstFirst
     }
 
     // MARK: - Nodes

@@ -74,9 +74,12 @@ extension ClusterStatus {
     /// The same with a single shard. With a thousand shards, a search through all of them for each cell would take seconds.
     func row(_ ordinal: Int) -> ClusterStatus {
         var row = self
+        let name = newestShards[ordinal].name
         for place in row.nodes.indices {
             guard let shards = nodes[place].status?.shards else { continue }
-            row.nodes[place].status?.shards = shards.indices.contains(ordinal) ? [shards[ordinal]] : []
+            // A node that is behind the map has fewer shards.
+            let isInPlace = shards.indices.contains(ordinal) && shards[ordinal].name == name
+            row.nodes[place].status?.shards = isInPlace ? [shards[ordinal]] : shards.filter { $0.name == name }
         }
         return row
     }

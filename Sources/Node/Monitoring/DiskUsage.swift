@@ -5,8 +5,8 @@ import Synchronization
 /// The sizes of a node's files. A disk that hangs delays only the thread that looks: whoever asks gets what it found last.
 final class DiskUsage: Sendable {
     struct Sizes: Sendable {
-        /// In the order of the shards.
-        var replicas: [ReplicaSizes] = []
+        /// By the shard's name.
+        var replicas: [String: ReplicaSizes] = [:]
         var freeBytes: UInt64?
     }
 
@@ -17,18 +17,20 @@ final class DiskUsage: Sendable {
     }
 
     private let directory: String
-    private let shardNames: [String]
+    private let shardNames: Mutex<[String]>
     private let fileSystem = StorageMedium.operatingSystem().fileSystem
     private let queue = DispatchQueue(label: "decree.disk-usage")
     private let state = Mutex(State())
 
     init(directory: String, shardNames: [String]) {
         self.directory = directory
-        self.shardNames = shardNames
+        self.shardNames = Mutex(shardNames)
         look()
     }
 
     var sizes: Sizes { state.withLock { $0.sizes } }
+
+    func use(shardNames: [String]) { self.shardNames.withLock { $0 = shardNames } }
 
     /// Looks again, soon. With many shards a look takes long, and comes more rarely.
     func refresh() {
@@ -41,7 +43,8 @@ final class DiskUsage: Sendable {
     }
 
     private func look() {
-        let replicas = shardNames.map { ReplicaSizes(of: "\(directory)/\($0)", fileSystem) }
+        let shardNames = shardNames.withLock { $0 }
+        let replicas = Dictionary(uniqueKeysWithValues: shardNames.map { ($0, ReplicaSizes(of: "\(directory)/\($0)", fileSystem)) })
         let sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory))
         state.withLock { $0 = State(sizes: sizes, nextLook: .now() + .milliseconds(20 * shardNames.count)) }
     }

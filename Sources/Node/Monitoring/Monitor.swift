@@ -17,10 +17,11 @@ final class Monitor {
     private static let reportAge = TimeAmount.seconds(1)
 
     private let eventLoop: any EventLoop
-    private let cluster: ClusterDescription
+    /// The times of commands begin anew with new shards.
+    var cluster: ClusterDescription { didSet { if cluster.shards.count != oldValue.shards.count { history = TrafficHistory() } } }
     private let node: NodeDescription
     private let disk: DiskUsage
-    private let commitTimes: @Sendable () -> [DurationHistogram]
+    private let commitTimes: @Sendable () -> [String: DurationHistogram]
     private let collect: Collect
 
     private var latest: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
@@ -33,7 +34,8 @@ final class Monitor {
     private var silence: [String: String] = [:]
 
     init(
-        cluster: ClusterDescription, node: NodeDescription, disk: DiskUsage, commitTimes: @escaping @Sendable () -> [DurationHistogram],
+        cluster: ClusterDescription, node: NodeDescription, disk: DiskUsage,
+        commitTimes: @escaping @Sendable () -> [String: DurationHistogram],
         eventLoop: any EventLoop, collect: @escaping Collect
     ) {
         self.cluster = cluster

@@ -30,6 +30,8 @@ struct MonitoringPort {
         open(at: node.listening(for: address), isFirst: true, log)
     }
 
+    func use(_ cluster: ClusterDescription) { server.eventLoop.execute { [monitor] in monitor.value.cluster = cluster } }
+
     /// The node's event loop must still run.
     func stop() async {
         try? await server.eventLoop.flatSubmit { [monitor] in monitor.value.stop() }.get()

@@ -10,13 +10,13 @@ import Transport
 struct NodeMetrics {
     private let report: NodeReport
     private let disk: DiskUsage.Sizes
-    private let commits: [DurationHistogram]
+    private let commits: [String: DurationHistogram]
     private let settings: ClusterSettings
     private var metrics = MetricsText()
 
-    /// `disk` and `commits` are in the order of the report's shards.
+    /// `disk` and `commits` go by the names of the shards.
     static func text(
-        _ report: NodeReport, disk: DiskUsage.Sizes, commits: [DurationHistogram], settings: ClusterSettings, process: ProcessUsage?
+        _ report: NodeReport, disk: DiskUsage.Sizes, commits: [String: DurationHistogram], settings: ClusterSettings, process: ProcessUsage?
     ) -> String {
         var metrics = NodeMetrics(report: report, disk: disk, commits: commits, settings: settings)
         metrics.writeNode()
@@ -30,7 +30,7 @@ struct NodeMetrics {
         return metrics.metrics.text
     }
 
-    private init(report: NodeReport, disk: DiskUsage.Sizes, commits: [DurationHistogram], settings: ClusterSettings) {
+    private init(report: NodeReport, disk: DiskUsage.Sizes, commits: [String: DurationHistogram], settings: ClusterSettings) {
         self.report = report
         self.disk = disk
         self.commits = commits
@@ -142,10 +142,10 @@ struct NodeMetrics {
     private mutating func writeFiles() {
         metrics.histogram(
             "decree_ledger_commit_duration_seconds", "How long the commits of a ledger took, each with one sync.",
-            zip(status.shards, commits).map { .init($1, ("shard", $0.name)) })
+            status.shards.map { .init(commits[$0.name] ?? DurationHistogram(), ("shard", $0.name)) })
         metrics.gauge(
             "decree_shard_file_bytes", "How much room the replica's files take.",
-            zip(status.shards, disk.replicas).flatMap { shard, sizes in
+            status.shards.compactMap { shard in disk.replicas[shard.name].map { (shard, $0) } }.flatMap { shard, sizes in
                 sizes.files.map { .init(Double($1), ("shard", shard.name), ("file", $0)) }
             })
         if let free = disk.freeBytes { metrics.gauge("decree_disk_free_bytes", "Free room on the node's disk.", Double(free)) }

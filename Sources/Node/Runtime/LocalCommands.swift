@@ -11,16 +11,25 @@ final class LocalCommands {
     private var waiting: [UInt64: EventLoopPromise<ServiceReply>] = [:]
     private var lastNumber: UInt64 = 0
 
+    enum Target: Sendable {
+        case shards
+        case map(isLocal: Bool)
+    }
+
     init(_ router: Router) { self.router = router }
 
-    func execute(_ command: Command, answer: EventLoopPromise<ServiceReply>) {
+    func execute(_ command: Command, at target: Target, answer: EventLoopPromise<ServiceReply>) {
         guard waiting.count < Self.waitingMax else {
             return answer.succeed(.failed(.busy("\(waiting.count) commands of this process have no answer yet: nothing has happened")))
         }
         lastNumber += 1
         let number = lastNumber
         waiting[number] = answer
-        _ = router.execute(.command(command)) { [self] in waiting.removeValue(forKey: number)?.succeed($0) }
+        let completion: (ServiceReply) -> Void = { [self] in waiting.removeValue(forKey: number)?.succeed($0) }
+        switch target {
+        case .shards: router.execute(.command(command), completion: completion)
+        case .map(let isLocal): router.map?.execute(command, isLocal: isLocal, completion: completion)
+        }
     }
 
     /// Answers those that nobody will answer any more.

@@ -6,7 +6,7 @@ final class NodeHeartbeats {
     private let leases: SharedLeases
     private let timing: LoopTiming
     private let send: (NodeMessage, NodeID) -> Void
-    /// Ends the quiescence of the shard at this place in the cluster file.
+    /// Ends the quiescence of the group with this ordinal.
     private let wake: (Int) -> Void
 
     init(_ leases: SharedLeases, timing: LoopTiming, send: @escaping (NodeMessage, NodeID) -> Void, wake: @escaping (Int) -> Void) {

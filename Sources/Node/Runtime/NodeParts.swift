@@ -6,9 +6,9 @@ import Sharding
 
 /// What a node has before its event loops begin. All of them use it.
 struct NodeParts: Sendable {
-    let cluster: ClusterDescription
+    /// As of the start.
+    let groups: NodeGroups
     let node: NodeDescription
-    let placement: LoopPlacement
     let storage: NodeStorage
     /// One for each loop.
     let mailboxes: [StorageMailbox]
@@ -16,7 +16,8 @@ struct NodeParts: Sendable {
     let scripts: ScriptEngine
     let leases = SharedLeases(process: .random(in: .min ... .max))
     let encryption: Encryption?
-    let file: OwnClusterFile
+    let fileText: String
+    let requests: NodeRequests
     let manager: ServiceManager?
     let log: Logger
 }

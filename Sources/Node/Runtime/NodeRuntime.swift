@@ -17,13 +17,13 @@ final class NodeRuntime {
     let localCommands: LocalCommands
     private let mailbox: StorageMailbox
     private let shards: NodeShards
-    private let host: ShardHost
+    let host: ShardHost
     /// Nil on all loops but the first.
     private let ports: (peers: PeerTransport, clients: GatewayServer)?
     private let roleStatus: RoleStatus?
 
     init(_ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGateway) {
-        let (cluster, node, log, eventLoop) = (parts.cluster, parts.node, parts.log, loop.eventLoop)
+        let (cluster, node, log, eventLoop) = (parts.groups.cluster, parts.node, parts.log, loop.eventLoop)
         let isFirst = loop.index == LoopPlacement.first
         let shards = NodeShards(parts, loop: loop, members: allShards)
         let transport = isFirst ? Self.makeTransport(parts, shards) : nil
@@ -31,18 +31,19 @@ final class NodeRuntime {
         shards.transport = transport
         shards.roleStatus = roleStatus
         host = ShardHost(parts, shards: shards)
-        describer = StatusSource(cluster: cluster, node: node, shards: shards, disk: parts.disk)
+        describer = StatusSource(node: node, shards: shards, disk: parts.disk)
         let router = Router(
-            cluster: cluster, shards: host.makeAll(), describer: describer, random: { UInt64.random(in: .min ... .max) },
+            cluster: cluster, shards: host.executors, describer: describer, random: { UInt64.random(in: .min ... .max) },
             clock: RouterClock(
                 now: { BootClock.now },
                 later: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
         router.host = host
+        router.map = host.executor(ClusterDescription.mapID)
         shards.router = router
         let gateway = Gateway(
             loop: loop, shared: shared, service: router, address: node.listening(for: node.client), version: Version.text,
             wallClockMicroseconds: WallClock.microseconds, scriptEngine: parts.scripts, broadcast: { shards.broadcast($0) })
-        gateway.clusterFile = parts.file.text
+        gateway.clusterFile = parts.fileText
         shards.gateway = gateway
         ports = transport.map { ($0, GatewayServer(gateway, group: group, encryption: parts.encryption) { log.warning("clients: \($0)") }) }
         localCommands = LocalCommands(router)
@@ -54,7 +55,7 @@ final class NodeRuntime {
 
     private static func makeTransport(_ parts: NodeParts, _ shards: NodeShards) -> PeerTransport {
         PeerTransport(
-            description: parts.cluster, node: parts.node.id, eventLoop: shards.loop.eventLoop, encryption: parts.encryption,
+            description: parts.groups.cluster, node: parts.node.id, eventLoop: shards.loop.eventLoop, encryption: parts.encryption,
             handlers: TransportHandlers(
                 onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
                 onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
@@ -73,6 +74,29 @@ final class NodeRuntime {
         // Another loop may know the cluster's identity, which the transport needs for its first message.
         loop.takePosted()
         return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { ports.clients.start() }.nonisolated()
+    }
+
+    /// The first step to another cluster. No command goes to its new shards yet.
+    func prepare(_ groups: NodeGroups) {
+        ports?.peers.usePeers(of: groups.cluster)
+        host.use(groups)
+    }
+
+    /// The second step, once all loops have taken the first.
+    func route(fileText: String) {
+        shards.router?.use(shards.groups.cluster, shards: host.executors)
+        gateway.shardsChanged()
+        gateway.clusterFile = fileText
+    }
+
+    /// For the first loop. Moves those ports whose addresses differ.
+    func movePorts(from former: NodeDescription, to next: NodeDescription) -> EventLoopFuture<Void> {
+        let (peer, client) = (next.listening(for: next.peer), next.listening(for: next.client))
+        let moves = [
+            peer == former.listening(for: former.peer) ? nil : ports?.peers.move(to: peer),
+            client == former.listening(for: former.client) ? nil : ports?.clients.move(to: client),
+        ].compactMap(\.self)
+        return EventLoopFuture.whenAllComplete(moves, on: loop.eventLoop).flatMapThrowing { for result in $0 { try result.get() } }
     }
 
     /// For the first loop. The whole node takes no more requests, hands leadership over, and answers what is under way.

@@ -3,11 +3,14 @@ import KeyValue
 import Loops
 import NIOCore
 import NIOPosix
+import Logging
+import Paxos
 import Replica
 import Sharding
+import Synchronization
 
-/// Starts and stops a node's runtime from outside its event loops.
-struct NodeRuntimeHandle: Sendable {
+/// Starts, changes and stops a node's runtime from outside its event loops.
+final class NodeRuntimeHandle: Sendable {
     /// The time limit for a whole graceful stop.
     private static let stopTime = TimeAmount.seconds(5)
 
@@ -15,16 +18,26 @@ struct NodeRuntimeHandle: Sendable {
     private let loops: LoopSet
     private let runtimes: [NIOLoopBound<NodeRuntime>]
     private let parts: NodeParts
+    /// Nil once the node stops.
+    private let groups: Mutex<NodeGroups?>
+
+    private init(group: MultiThreadedEventLoopGroup, loops: LoopSet, runtimes: [NIOLoopBound<NodeRuntime>], parts: NodeParts) {
+        self.group = group
+        self.loops = loops
+        self.runtimes = runtimes
+        self.parts = parts
+        groups = Mutex(parts.groups)
+    }
 
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
 
     /// Throws if a port can't be opened.
     static func start(_ parts: NodeParts, clientsMax: Int, users: Users) async throws -> NodeRuntimeHandle {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: parts.placement.count)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: parts.groups.loopCount)
         let loops = LoopSet(Array(group.makeIterator()))
         var limits = GatewayLimits()
         limits.clientsMax = clientsMax
-        let gateway = SharedGateway(loops: loops, settings: parts.cluster.settings, limits: limits)
+        let gateway = SharedGateway(loops: loops, settings: parts.groups.cluster.settings, limits: limits)
         let shards = PerLoop<NodeShards>(loops)
         let made = loops.eventLoops.enumerated().map { index, eventLoop in
             eventLoop.submit {
@@ -46,37 +59,76 @@ struct NodeRuntimeHandle: Sendable {
         return handle
     }
 
-    /// The event loops must not have ended.
-    func execute(_ command: Command) -> EventLoopFuture<ServiceReply> {
-        let runtime = runtime(for: command)
-        let answer = runtime.eventLoop.makePromise(of: ServiceReply.self)
-        runtime.eventLoop.execute {
-            runtime.value.loop.takePosted()
-            runtime.value.localCommands.execute(command, answer: answer)
+    func execute(_ command: Command, at target: LocalCommands.Target) async -> ServiceReply {
+        // Under the lock, so that no command comes to an event loop that has ended.
+        let answer = groups.withLock { groups -> EventLoopFuture<ServiceReply>? in
+            guard let groups else { return nil }
+            let runtime = if case .shards = target { runtime(for: command, groups) } else { first }
+            let answer = runtime.eventLoop.makePromise(of: ServiceReply.self)
+            runtime.eventLoop.execute {
+                runtime.value.loop.takePosted()
+                runtime.value.localCommands.execute(command, at: target, answer: answer)
+            }
+            return answer.futureResult
         }
-        return answer.futureResult
+        guard let answer else { return .failed(.unavailable("this node has stopped: nothing has happened")) }
+        do { return try await answer.get() } catch { return .failed(.indeterminate("\(error)")) }
     }
 
     /// Any loop would do. The one that owns the first key need not pass the command on.
-    private func runtime(for command: Command) -> NIOLoopBound<NodeRuntime> {
-        guard runtimes.count > 1, let key = command.keys.all.first, let ordinal = parts.cluster.ordinal(owning: key) else { return first }
-        return runtimes[parts.placement.owners[ordinal]]
+    private func runtime(for command: Command, _ groups: NodeGroups) -> NIOLoopBound<NodeRuntime> {
+        guard runtimes.count > 1, let key = command.keys.all.first, let ordinal = groups.cluster.ordinal(owning: key) else { return first }
+        return runtimes[groups.owners[groups.ordinal(groups.cluster.shards[ordinal].id)]]
+    }
+
+    /// Takes up other nodes and shards while clients are served. One call at a time, and none during `stop`.
+    func use(_ cluster: ClusterDescription, fileText: String) async {
+        guard var changed = groups.withLock({ $0 }) else { return }
+        let knownCount = changed.all.count
+        changed.use(cluster)
+        let next = changed
+        await onEveryLoop { $0.prepare(next) }
+        for ordinal in knownCount..<next.all.count where cluster.nodes(of: next.all[ordinal]).contains(parts.node.id) {
+            let reply: AdministrationReply = await withCheckedContinuation { added in
+                first.eventLoop.execute { [first] in first.value.host.addReplica(ordinal) { added.resume(returning: $0) } }
+            }
+            guard case .refused(let text) = reply else { continue }
+            NodeLog.of(next.all[ordinal].name, parts.log).error("has no replica here until decree apply runs again: \(text)")
+        }
+        await onEveryLoop { $0.route(fileText: fileText) }
+        groups.withLock { $0 = next }
+        parts.disk.use(shardNames: cluster.shards.map(\.name))
+    }
+
+    /// After a failure, some of the ports are closed.
+    func movePorts(from former: NodeDescription, to next: NodeDescription) async throws(ExitFailure) {
+        do { try await first.eventLoop.flatSubmit { [first] in first.value.movePorts(from: former, to: next) }.get() } catch {
+            throw .unavailable("\(error)")
+        }
+    }
+
+    func show(_ map: StatusDocument.Map) async { await onEveryLoop { $0.describer.map = map } }
+
+    /// The first loop comes first: it passes messages on to the groups of the others.
+    private func onEveryLoop(_ work: @escaping @Sendable (NodeRuntime) -> Void) async {
+        for runtime in runtimes { try? await runtime.eventLoop.submit { work(runtime.value) }.get() }
     }
 
     /// Lets these users in from now on.
-    func use(_ users: Users) async { try? await first.eventLoop.submit { first.value.gateway.use(users) }.get() }
+    func use(_ users: Users) async { try? await first.eventLoop.submit { [first] in first.value.gateway.use(users) }.get() }
 
     /// May be called on any thread.
     func report() -> EventLoopFuture<NodeReport> {
         let report = first.eventLoop.makePromise(of: NodeReport.self)
-        first.eventLoop.execute { first.value.describer.report(of: first.value.gateway) { report.succeed($0) } }
+        first.eventLoop.execute { [first] in first.value.describer.report(of: first.value.gateway) { report.succeed($0) } }
         return report.futureResult
     }
 
     /// False if the stop took too long. Some client or shard was then left as after a crash.
     func stop() async -> Bool {
+        groups.withLock { $0 = nil }
         let eventLoop = first.eventLoop
-        let isOrderly = try? await eventLoop.flatSubmit {
+        let isOrderly = try? await eventLoop.flatSubmit { [first] in
             let promise = eventLoop.makePromise(of: Bool.self)
             let deadline = eventLoop.scheduleTask(in: Self.stopTime) { promise.succeed(false) }
             first.value.leave { promise.succeed(true) }

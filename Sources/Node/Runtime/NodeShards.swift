@@ -6,38 +6,46 @@ import Replica
 import Sharding
 import Transport
 
-/// One event loop's shards, by their places in the cluster file: those that have a replica here, and those that only other nodes have. It delivers their work:
+/// One event loop's shards, by their ordinals in `NodeGroups`: those that have a replica here, and those that only other nodes have. It delivers their work:
 /// messages from other nodes, completions from storage, and the shards' own turns. Each piece of work begins with storage's completions, because
 /// these do not always wake the event loop. Confined to that loop.
 final class NodeShards: LoopMember {
     let loop: Loop
     let members: PerLoop<NodeShards>
-    /// The loop of each shard of the node.
-    let owners: [Int]
+    private(set) var groups: NodeGroups
     private let mailbox: StorageMailbox
-    private let ordinals: [ShardID: Int]
-    private var replicated: [ShardServer?]
+    /// What takes the commands for each group on this loop.
+    var executors: [any CommandExecutor] = []
+    private var replicated: [ShardServer?] = []
     /// A shard that had no replica here at first stays known, since it may still wait for answers.
-    private var remote: [RemoteShard?]
+    private var remote: [RemoteShard?] = []
+    /// The transport reports only changes, and a replica may be added later.
+    private var nodesWithStreams: [NodeID]?
     /// Takes what concerns no shard.
     weak var gateway: Gateway?
     weak var router: Router?
+    weak var host: ShardHost?
     /// Only the first loop has these.
     unowned var transport: PeerTransport?
     weak var roleStatus: RoleStatus?
     var heartbeats: NodeHeartbeats?
 
     init(_ parts: NodeParts, loop: Loop, members: PerLoop<NodeShards>) {
-        let cluster = parts.cluster
         self.loop = loop
         self.members = members
-        owners = parts.placement.owners
+        groups = parts.groups
         mailbox = parts.mailboxes[loop.index]
-        ordinals = Dictionary(uniqueKeysWithValues: cluster.shards.enumerated().map { ($1.id, $0) })
-        replicated = Array(repeating: nil, count: cluster.shards.count)
-        remote = replicated.map { _ in nil }
+        use(groups)
         members.add(self, on: loop)
     }
+
+    func use(_ next: NodeGroups) {
+        groups = next
+        replicated += repeatElement(nil, count: next.all.count - replicated.count)
+        remote += repeatElement(nil, count: next.all.count - remote.count)
+    }
+
+    var owners: [Int] { groups.owners }
 
     func owns(_ ordinal: Int) -> Bool { owners[ordinal] == loop.index }
 
@@ -50,7 +58,10 @@ final class NodeShards: LoopMember {
     func remote(_ ordinal: Int) -> RemoteShard? { remote[ordinal] }
 
     /// Storage may already have something to say to the server. It gets that with its first turn.
-    func set(_ server: ShardServer?, at ordinal: Int) { replicated[ordinal] = server }
+    func set(_ server: ShardServer?, at ordinal: Int) {
+        replicated[ordinal] = server
+        if let nodesWithStreams { server?.streamsChanged(with: nodesWithStreams) }
+    }
 
     /// The storage of a removed replica is closed.
     func isClosed(_ ordinal: Int) { mailbox.discard(ordinal) }
@@ -70,14 +81,14 @@ final class NodeShards: LoopMember {
 
     /// A message for a shard that the cluster file does not have is dropped.
     func received(_ envelope: Envelope, _ shard: ShardID) {
-        guard let ordinal = ordinals[shard] else { return }
+        guard let ordinal = groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(envelope, shard) } }
         loop.takePosted()
         if replicated[ordinal] == nil { remote[ordinal]?.received(envelope) } else { perform(ordinal) { $0.received(envelope) } }
     }
 
     func received(_ message: ServiceMessage, from node: NodeID, _ shard: ShardID) {
-        guard let ordinal = ordinals[shard] else { return }
+        guard let ordinal = groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(message, from: node, shard) } }
         loop.takePosted()
         if replicated[ordinal] == nil {
@@ -91,6 +102,7 @@ final class NodeShards: LoopMember {
     func streamsChanged(with nodes: [NodeID]) {
         gateway?.streamsChanged(with: nodes)
         onEveryLoop { shards in
+            shards.nodesWithStreams = nodes
             for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamsChanged(with: nodes) } }
         }
     }

@@ -8,9 +8,10 @@ import Sharding
 import Storage
 import Synchronization
 
-/// A node's open directory: its lock, and its replicas, each by its shard's place in the cluster file.
+/// A node's open directory: its lock, and its replicas, each by its ordinal in `NodeGroups`.
 final class NodeStorage: Sendable {
     private struct Replica: Sendable {
+        let shard: ShardDescription
         let files: OpenReplica
         let queues: StorageThreads.Queues
 
@@ -28,9 +29,8 @@ final class NodeStorage: Sendable {
     }
 
     private let directory: String
-    private let cluster: ClusterDescription
     private let node: NodeDescription
-    /// For each shard, that of its event loop.
+    /// One for each event loop.
     private let mailboxes: [StorageMailbox]
     private let log: Logger
     private let lock: NodeLock
@@ -45,10 +45,9 @@ final class NodeStorage: Sendable {
     private static let removedSuffix = ".removed"
 
     init(
-        directory: String, cluster: ClusterDescription, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger
+        directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger
     ) throws(ExitFailure) {
         self.directory = directory
-        self.cluster = cluster
         self.node = node
         self.mailboxes = mailboxes
         self.log = log
@@ -56,9 +55,10 @@ final class NodeStorage: Sendable {
             lock = try NodeLock(directory: directory)
             lockedAt = BootClock.now
             Self.finishRemovals(in: directory)
-            try Self.checkFits(directory, cluster)
+            try Self.checkFits(directory, groups.cluster)
+            try StorageMedium.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
-            replicas = Mutex(try Self.openAll(directory, cluster, node, threads, mailboxes, log))
+            replicas = Mutex(try Self.openAll(directory, groups, node, threads, mailboxes, log))
         } catch {
             throw ExitFailure(error)
         }
@@ -66,14 +66,14 @@ final class NodeStorage: Sendable {
 
     /// Opens the replicas side by side. A node has those that the cluster file gives it, and those that it had before.
     private static func openAll(
-        _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription, _ threads: StorageThreads,
+        _ directory: String, _ groups: NodeGroups, _ node: NodeDescription, _ threads: StorageThreads,
         _ mailboxes: [StorageMailbox],
         _ log: Logger
     ) throws(StorageError) -> [Int: Replica] {
-        let ordinals = ordinals(directory, cluster, node)
+        let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         let queues = ordinals.map { _ in threads.makeQueues() }
         let opened = threads.forEachLedger(queues) { (place) throws(StorageError) in
-            try open(ordinals[place], directory, cluster, node, queues[place], mailboxes, log)
+            try open(ordinals[place], directory, groups, node, queues[place], mailboxes, log)
         }
         do throws(StorageError) {
             var replicas: [Int: Replica] = [:]
@@ -89,44 +89,48 @@ final class NodeStorage: Sendable {
 
     /// The shards that have a replica on the node.
     static func ordinals(_ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription) -> [Int] {
-        cluster.shards.indices.filter { ordinal in
-            let shard = cluster.shards[ordinal]
-            return cluster.nodes(of: shard).contains(node.id) || ReplicaPaths.isReplica("\(directory)/\(shard.name)")
-        }
+        cluster.shards.indices.filter { hasReplica(of: cluster.shards[$0], directory, cluster, node) }
+    }
+
+    private static func hasReplica(of shard: ShardDescription, _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription)
+        -> Bool
+    {
+        cluster.nodes(of: shard).contains(node.id) || ReplicaPaths.isReplica("\(directory)/\(shard.folder)")
     }
 
     private static func open(
-        _ ordinal: Int, _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription, _ queues: StorageThreads.Queues,
+        _ ordinal: Int, _ directory: String, _ groups: NodeGroups, _ node: NodeDescription, _ queues: StorageThreads.Queues,
         _ mailboxes: [StorageMailbox], _ log: Logger
     ) throws(StorageError) -> Replica {
-        let shard = cluster.shards[ordinal]
+        let (cluster, shard, mailbox) = (groups.cluster, groups.all[ordinal], mailboxes[groups.owners[ordinal]])
         let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
-        let files = try ReplicaDirectory(nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard)).open(
+        let files = try ReplicaDirectory(nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder).open(
             ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
-            snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailboxes, log), nodeNames: nodeNames,
+            snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailbox, log), nodeNames: nodeNames,
             medium: .operatingSystem(limits: StorageLimits(cluster.settings)),
             random: { UInt64.random(in: .min ... .max) })
-        return Replica(files: files, queues: queues)
+        return Replica(shard: shard, files: files, queues: queues)
     }
 
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
 
-    /// How long the commits of each shard's ledger took, in the order of the cluster's shards.
-    var commitTimes: [DurationHistogram] {
-        let replicas = replicas.withLock { $0 }
-        return cluster.shards.indices.map { replicas[$0]?.files.ledger.commitTimes ?? DurationHistogram() }
+    /// How long the commits of each shard's ledger took, by the shard's name.
+    var commitTimes: [String: DurationHistogram] {
+        Dictionary(uniqueKeysWithValues: replicas.withLock { $0 }.values.map { ($0.shard.name, $0.files.ledger.commitTimes) })
     }
 
     // MARK: While the node runs
 
     /// Opens an empty replica. Calls `completion` on another thread.
-    func addReplica(ofShard ordinal: Int, completion: @escaping @Sendable (Result<OpenReplica, StorageError>) -> Void) {
+    func addReplica(
+        ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (Result<OpenReplica, StorageError>) -> Void
+    ) {
         changes.async { [self] in
             let queues = threads.makeQueues()
             completion(
                 Result { () throws(StorageError) in
                     do throws(StorageError) {
-                        let replica = try Self.open(ordinal, directory, cluster, node, queues, mailboxes, log)
+                        let replica = try Self.open(ordinal, directory, groups, node, queues, mailboxes, log)
                         replicas.withLock { $0[ordinal] = replica }
                         return replica.files
                     } catch {
@@ -140,10 +144,11 @@ final class NodeStorage: Sendable {
     /// Closes a replica, and deletes its files. Calls `completion` on another thread.
     func removeReplica(ofShard ordinal: Int, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
         changes.async { [self] in
-            replicas.withLock { $0.removeValue(forKey: ordinal) }?.close()
-            let path = "\(directory)/\(cluster.shards[ordinal].name)"
+            guard let replica = replicas.withLock({ $0.removeValue(forKey: ordinal) }) else { return completion(.success(())) }
+            replica.close()
+            let path = "\(directory)/\(replica.shard.folder)"
             // A crash may interrupt the deletion. No start must take what is left for a replica.
-            guard rename(path, path + Self.removedSuffix) == 0 else {
+            guard rename(path, "\(directory)/\(replica.shard.name)\(Self.removedSuffix)") == 0 else {
                 return completion(.failure(StorageError(.inputOutput, "can't rename \(path): \(String(cString: strerror(errno)))")))
             }
             Self.finishRemovals(in: directory)
@@ -184,10 +189,10 @@ final class NodeStorage: Sendable {
         lock.release()
     }
 
-    private static func handlers(_ ordinal: Int, _ shard: String, _ mailboxes: [StorageMailbox], _ log: Logger) -> StorageHandlers {
+    private static func handlers(_ ordinal: Int, _ shard: String, _ mailbox: StorageMailbox, _ log: Logger) -> StorageHandlers {
         let shardLog = NodeLog.of(shard, log)
         return StorageHandlers(
-            completed: { mailboxes[ordinal].post($0, from: ordinal) },
+            completed: { mailbox.post($0, from: ordinal) },
             failed: { error in
                 // There is no retry, answer or cleanup. Recovery starts from what is on disk.
                 log.critical("\(error)")

@@ -23,7 +23,7 @@ final class ShardOnOtherLoop: CommandExecutor {
         let caller = NIOLoopBound(Caller(completion: completion), eventLoop: loop.eventLoop)
         loop.post(to: owner) { [members = shards.members, origin = loop.index, owner, ordinal] in
             let there = members[owner]
-            there.router?.plainShards[ordinal].execute(command, isLocal: isLocal) { [loop = there.loop] reply in
+            there.executors[ordinal].execute(command, isLocal: isLocal) { [loop = there.loop] reply in
                 loop.post(to: origin) { caller.value.completion(reply) }
             }
         }
@@ -38,7 +38,7 @@ final class ShardOnOtherLoop: CommandExecutor {
     func reportChanges(_ isWanted: Bool) {}
 
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
-        shards.ask(owner, { [ordinal] in $0.router?.plainShards[ordinal].administer(task, completion: $1) }, completion: completion)
+        shards.ask(owner, { [ordinal] in $0.executors[ordinal].administer(task, completion: $1) }, completion: completion)
     }
 }
 

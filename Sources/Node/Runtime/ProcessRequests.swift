@@ -6,8 +6,7 @@ import Processes
 struct ProcessRequests {
     enum Request: Hashable, Sendable {
         case stop(reason: String)
-        /// `isReplaced`: the new file has taken the place of another one, which can be put back.
-        case startAgain(isReplaced: Bool)
+        case startAgain
     }
 
     private let stream: AsyncStream<Request>
@@ -29,7 +28,7 @@ struct ProcessRequests {
     }
 
     /// May be called on any thread.
-    var startAgain: @Sendable (_ isReplaced: Bool) -> Void { { [sink] in sink.yield(.startAgain(isReplaced: $0)) } }
+    var startAgain: @Sendable () -> Void { { [sink] in sink.yield(.startAgain) } }
 
     /// Waits for the next request.
     func next() async -> Request {

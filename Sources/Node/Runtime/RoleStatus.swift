@@ -27,7 +27,7 @@ final class RoleStatus {
             guard let self, !isStopped else { return }
             isDue = false
             shards.gather {
-                $0.servers.map(\.report)
+                $0.servers.filter { !$0.settings.shard.isMap }.map(\.report)
             } completion: { reports in
                 if !self.isStopped { self.manager.say(Self.text(Array(reports.joined()))) }
             }

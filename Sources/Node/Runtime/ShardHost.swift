@@ -1,4 +1,3 @@
-import Foundation
 import Gateway
 import Logging
 import Loops
@@ -11,13 +10,12 @@ import Transport
 
 /// Makes one event loop's shards, and adds and removes their replicas while the node runs. Confined to that loop.
 final class ShardHost {
-    private let cluster: ClusterDescription
     private let node: NodeDescription
     private let storage: NodeStorage
     private let shards: NodeShards
     private let network: any NetworkPort
     private let scripts: ScriptEngine
-    private let file: OwnClusterFile
+    private let requests: NodeRequests
     private let eventLoop: any EventLoop
     private let alarm: LoopAlarm
     private let elections: ElectionTurns
@@ -26,9 +24,9 @@ final class ShardHost {
     /// A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
     /// Of the shards with a replica here.
-    private var timings: [LoopTiming?]
+    private var timings: [Int: LoopTiming] = [:]
     private var remoteTimings: [LoopTiming] = []
-    /// Who waits until a replica is added or removed, by the shard's place in the cluster.
+    /// Who waits until a replica is added or removed, by the group's ordinal.
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
 
     private static let retiringStep = TimeAmount.milliseconds(100)
@@ -36,31 +34,58 @@ final class ShardHost {
     private static let candidatesMax = 32
 
     init(_ parts: NodeParts, shards: NodeShards) {
-        cluster = parts.cluster
         node = parts.node
         storage = parts.storage
         scripts = parts.scripts
         leases = parts.leases
-        file = parts.file
+        requests = parts.requests
         log = parts.log
         self.shards = shards
         network = shards.transport ?? TransportOnOtherLoop(from: shards)
-        elections = ElectionTurns(candidatesMax: max(Self.candidatesMax / parts.placement.count, 4))
+        elections = ElectionTurns(candidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
         eventLoop = shards.loop.eventLoop
         alarm = LoopAlarm(eventLoop: eventLoop)
-        identifyingShard = cluster.identifyingShard
-        timings = cluster.shards.map { _ in nil }
-    }
-
-    /// One for each shard of the cluster.
-    func makeAll() -> [any CommandExecutor] {
+        identifyingShard = parts.groups.cluster.identifyingShard
         let now = BootClock.now
         elections.started(within: now - storage.lockedAt, at: now)
+        shards.host = self
         shards.heartbeats = shards.transport.map(makeHeartbeats)
-        return cluster.shards.indices.map { ordinal -> any CommandExecutor in
-            guard shards.owns(ordinal) else { return ShardOnOtherLoop(ordinal, from: shards) }
-            return if let replica = storage.replica(ofShard: ordinal) { makeServer(ordinal, replica) } else { makeRemote(ordinal) }
+        makeNewGroups()
+    }
+
+    private var cluster: ClusterDescription { shards.groups.cluster }
+
+    /// In the order of the cluster's shards.
+    var executors: [any CommandExecutor] { cluster.shards.map { executor($0.id) } }
+
+    func executor(_ id: ShardID) -> any CommandExecutor { shards.executors[shards.groups.ordinal(id)] }
+
+    /// New groups begin without a replica.
+    func use(_ groups: NodeGroups) {
+        shards.use(groups)
+        for ordinal in shards.executors.indices where shards.owns(ordinal) {
+            let next = settings(groups.all[ordinal])
+            shards.remote(ordinal)?.settings = next
+            shards.perform(ordinal) { $0.use(next) }
         }
+        makeNewGroups()
+    }
+
+    private func makeNewGroups() {
+        for ordinal in shards.executors.count..<shards.groups.all.count {
+            let executor = makeGroup(ordinal)
+            shards.executors.append(executor)
+        }
+    }
+
+    private func makeGroup(_ ordinal: Int) -> any CommandExecutor {
+        guard shards.owns(ordinal) else { return ShardOnOtherLoop(ordinal, from: shards) }
+        return if let replica = storage.replica(ofShard: ordinal) { makeServer(ordinal, replica) } else { makeRemote(ordinal) }
+    }
+
+    private func route(_ ordinal: Int, to executor: any CommandExecutor) {
+        shards.executors[ordinal] = executor
+        shards.router?.use(executor, forGroup: shards.groups.all[ordinal].id)
     }
 
     private func makeHeartbeats(_ transport: PeerTransport) -> NodeHeartbeats {
@@ -72,13 +97,16 @@ final class ShardHost {
     }
 
     private func settings(_ shard: ShardDescription) -> ShardServer.Settings {
-        ShardServer.Settings(
-            shard: shard, node: node.id, nodes: cluster.nodes.map(\.id), cluster: cluster.settings, limits: ShardLimits(cluster.settings),
+        // A timeout that is too short must not keep an operator from correcting it.
+        var own = shard.isMap ? ClusterSettings() : cluster.settings
+        own.reads = cluster.settings.reads
+        return ShardServer.Settings(
+            shard: shard, node: node.id, nodes: cluster.nodes.map(\.id), cluster: own, limits: ShardLimits(cluster.settings),
             receivers: cluster.receivers(of: shard))
     }
 
     private func makeServer(_ ordinal: Int, _ replica: OpenReplica) -> ShardServer {
-        let shard = cluster.shards[ordinal]
+        let shard = shards.groups.all[ordinal]
         let timing = LoopTiming(eventLoop: eventLoop, alarm: alarm)
         timings[ordinal] = timing
         let server = ShardServer(
@@ -88,14 +116,14 @@ final class ShardHost {
             elections: elections, leases: leases, ordinal: ordinal)
         let log = NodeLog.of(shard.name, log)
         let isIdentifying = shard.id == identifyingShard
-        server.onNotice = { [unowned server, unowned shards, cluster] in
-            log.notice("\(NoticeText.of($0, cluster))")
+        server.onNotice = { [unowned server, unowned shards] in
+            log.notice("\(NoticeText.of($0, shards.groups.cluster))")
             if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
             shards.rolesChanged()
         }
         if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
-        server.onProblem = { [cluster] in log.error("\(NoticeText.of($0, cluster))") }
-        server.onChanges = { [unowned shards] in shards.gateway?.changed($0) }
+        server.onProblem = { [unowned shards] in log.error("\(NoticeText.of($0, shards.groups.cluster))") }
+        if !shard.isMap { server.onChanges = { [unowned shards] in shards.gateway?.changed($0) } }
         server.shard = { [unowned shards] in shards.router?.plainShard($0) }
         shards.set(server, at: ordinal)
         timing.endTurn = { [unowned shards] in shards.perform(ordinal) { $0.endTurn() } }
@@ -106,7 +134,7 @@ final class ShardHost {
     private func makeRemote(_ ordinal: Int) -> RemoteShard {
         let timing = LoopTiming(eventLoop: eventLoop, alarm: alarm)
         remoteTimings.append(timing)
-        let shard = RemoteShard(settings: settings(cluster.shards[ordinal]), network: network, timing: timing)
+        let shard = RemoteShard(settings: settings(shards.groups.all[ordinal]), network: network, timing: timing)
         shard.onChanges = { [unowned shards] in shards.gateway?.changed($0) }
         shards.set(shard, at: ordinal)
         timing.endTurn = { [unowned shard] in shard.endTurn() }
@@ -116,20 +144,27 @@ final class ShardHost {
 
     func stop() {
         alarm.stop()
-        for timing in timings.compactMap(\.self) + remoteTimings { timing.stop() }
+        for timing in Array(timings.values) + remoteTimings { timing.stop() }
     }
 }
 
 extension ShardHost: NodeHost {
     func addReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+        if let id = shards.router?.group(ordinal).id { addReplica(shards.groups.ordinal(id), completion: completion) }
+    }
+
+    func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+        if let id = shards.router?.group(ordinal).id { removeReplica(shards.groups.ordinal(id), completion: completion) }
+    }
+
+    func addReplica(_ ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         guard shards.owns(ordinal) else {
-            return shards.ask(
-                shards.owners[ordinal], { $0.router?.host?.addReplica(ofShard: ordinal, completion: $1) }, completion: completion)
+            return shards.ask(shards.owners[ordinal], { $0.host?.addReplica(ordinal, completion: $1) }, completion: completion)
         }
         guard shards.server(ordinal) == nil else { return completion(.done) }
         guard begin(ordinal, completion) else { return }
         let this = NIOLoopBound(self, eventLoop: eventLoop)
-        storage.addReplica(ofShard: ordinal) { [eventLoop] result in
+        storage.addReplica(ofShard: ordinal, of: shards.groups) { [eventLoop] result in
             eventLoop.execute { this.value.added(ordinal, result) }
         }
     }
@@ -137,24 +172,23 @@ extension ShardHost: NodeHost {
     private func added(_ ordinal: Int, _ result: Result<OpenReplica, StorageError>) {
         switch result {
         case .success(let replica):
-            shards.router?.use(makeServer(ordinal, replica), forShard: ordinal)
-            NodeLog.of(cluster.shards[ordinal].name, log).notice("a new replica waits for its place in the group")
+            route(ordinal, to: makeServer(ordinal, replica))
+            NodeLog.of(shards.groups.all[ordinal].name, log).notice("a new replica waits for its place in the group")
             end(ordinal, .done)
         case .failure(let error): end(ordinal, .refused("ERR \(error)"))
         }
     }
 
-    func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+    private func removeReplica(_ ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         guard shards.owns(ordinal) else {
-            return shards.ask(
-                shards.owners[ordinal], { $0.router?.host?.removeReplica(ofShard: ordinal, completion: $1) }, completion: completion)
+            return shards.ask(shards.owners[ordinal], { $0.host?.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
         guard let server = shards.server(ordinal) else { return completion(.done) }
         guard server.report.isDispensable else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
         guard begin(ordinal, completion) else { return }
-        shards.router?.use(shards.remote(ordinal) ?? makeRemote(ordinal), forShard: ordinal)
+        route(ordinal, to: shards.remote(ordinal) ?? makeRemote(ordinal))
         retire(server, ordinal, until: .now() + .nanoseconds(cluster.settings.requestTimeout.nanoseconds))
     }
 
@@ -179,19 +213,16 @@ extension ShardHost: NodeHost {
         shards.isClosed(ordinal)
         switch result {
         case .success:
-            NodeLog.of(cluster.shards[ordinal].name, log).notice("the replica has been removed, with its files: the group does without it")
+            NodeLog.of(shards.groups.all[ordinal].name, log).notice(
+                "the replica has been removed, with its files: the group does without it")
             end(ordinal, .done)
         case .failure(let error): end(ordinal, .refused("ERR \(error)"))
         }
     }
 
-    func takeClusterFile(_ text: String, completion: @escaping (AdministrationReply) -> Void) {
+    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
         let answer = NIOLoopBound(completion, eventLoop: eventLoop)
-        Thread.detachNewThread { [file, eventLoop] in
-            var reply = AdministrationReply.done
-            do throws(ExitFailure) { try file.replace(with: text) } catch { reply = .refused("ERR \(error)") }
-            eventLoop.execute { [reply] in answer.value(reply) }
-        }
+        requests.add(request) { [eventLoop] reply in eventLoop.execute { answer.value(reply) } }
     }
 
     private func begin(_ ordinal: Int, _ completion: @escaping (AdministrationReply) -> Void) -> Bool {

@@ -10,7 +10,8 @@ extension ClusterStatus {
         }
         table.append([["peers"]] + nodes.map(peers))
         let silent = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)\n" } }
-        return table.text() + (upgrade.map { $0 + "\n" } ?? "") + disputes.joined() + silent.joined() + olderCopies.joined()
+        let lines = ([mapLine, upgrade].compactMap(\.self) + findingsOfChanges.map { "\($0.text) \($0.advice)" }).map { $0 + "\n" }
+        return table.text() + (lines + withMap.disputes + silent + withMap.olderCopies).joined()
     }
 
     /// One line for each replica whose directory is an older copy, with what to do.
@@ -50,7 +51,10 @@ extension ClusterStatus {
         return "upgraded to \(newest.version); shards use what is new in it once every node has answered their leaders"
     }
 
-    var shardNames: [String] { nodes.lazy.compactMap { $0.status?.shards.map(\.name) }.first ?? [] }
+    /// Shards are only ever added.
+    var newestShards: [StatusDocument.Shard] { nodes.compactMap { $0.status?.shards }.max { $0.count < $1.count } ?? [] }
+
+    var shardNames: [String] { newestShards.map(\.name) }
 
     func keys(of shard: String) -> String { nodes.lazy.compactMap { $0.status?.shards.first { $0.name == shard }?.keys }.first ?? "" }
 

@@ -48,8 +48,9 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
     static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus {
         let answers = cluster.nodes.map { node in
-            var answer = Answer(name: node.name, datacenter: node.datacenter, client: node.client.description)
-            do throws(QueryError) { answer.status = try status(of: addresses[node.name] ?? node.client, access) } catch {
+            let address = addresses[node.name] ?? node.client
+            var answer = Answer(name: node.name, datacenter: node.datacenter, client: address.description)
+            do throws(QueryError) { answer.status = try status(of: address, access) } catch {
                 answer.error = error.description
             }
             return answer
@@ -68,6 +69,17 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
             throw foreign
         }
     }
+
+    /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
+    func ask(_ node: String, _ words: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> RESPValue {
+        guard let address = nodes.first(where: { $0.name == node }).flatMap({ try? Address(text: $0.client) }) else {
+            throw QueryError("the cluster file does not have it")
+        }
+        var client = try NodeClient(address, access)
+        return try client.ask(["DECREE"] + words, timeoutSeconds: seconds)
+    }
+
+    func answers(_ node: String) -> Bool { nodes.contains { $0.name == node && $0.status != nil } }
 
     /// The highest slot that any replica of the shard knows to be chosen.
     func chosenMax(_ shard: String) -> UInt64 {

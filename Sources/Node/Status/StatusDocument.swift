@@ -17,6 +17,19 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     /// Every other node.
     package var peers: [Peer]
     package var transport: Transport
+    /// Nil from release 0.1.0.
+    package var map: Map?
+
+    /// The cluster's map, as far as this node knows it.
+    package struct Map: Codable, Hashable, Sendable {
+        /// That of the node's copy. 0 without one.
+        package var epoch = 0
+        /// What `decree apply` has begun and not finished.
+        package var change: String?
+        /// Why the node does not run as the map says, and what to do.
+        package var difference: String?
+        package var replica: Shard?
+    }
 
     package struct Member: Codable, Hashable, Sendable {
         package var name: String

@@ -10,7 +10,7 @@ import Transport
 /// Composes a node's status from what its parts on all event loops report. Confined to one of them.
 final class StatusSource: NodeDescriber {
     private struct ShardState {
-        let ordinal: Int
+        let id: ShardID
         /// Nil without a replica.
         let report: ShardReport?
         let remoteLeader: NodeID?
@@ -24,25 +24,27 @@ final class StatusSource: NodeDescriber {
 
         init(_ own: NodeShards) {
             shards = own.owners.indices.filter(own.owns).map {
-                ShardState(ordinal: $0, report: own.server($0)?.report, remoteLeader: own.remote($0)?.leader, load: own.load($0))
+                ShardState(
+                    id: own.groups.all[$0].id, report: own.server($0)?.report, remoteLeader: own.remote($0)?.leader, load: own.load($0))
             }
             peers = own.transport?.status() ?? []
             transport = own.transport?.counters
         }
     }
 
-    private let cluster: ClusterDescription
+    var map = StatusDocument.Map()
     private let node: NodeDescription
     private let shards: NodeShards
     private let disk: DiskUsage
     private let startedAt = WallClock.microseconds()
 
-    init(cluster: ClusterDescription, node: NodeDescription, shards: NodeShards, disk: DiskUsage) {
+    init(node: NodeDescription, shards: NodeShards, disk: DiskUsage) {
         self.disk = disk
-        self.cluster = cluster
         self.node = node
         self.shards = shards
     }
+
+    private var cluster: ClusterDescription { shards.groups.cluster }
 
     func statusJSON(completion: @escaping (String) -> Void) {
         disk.refresh()
@@ -81,27 +83,31 @@ final class StatusSource: NodeDescriber {
         } completion: { [self] loops in
             let first = loops[LoopPlacement.first]
             guard let counters = first.transport else { return invariant(false, "the first loop has the transport") }
-            let states = loops.flatMap(\.shards).sorted { $0.ordinal < $1.ordinal }
-            completion(document(states, first.peers, counters), states.map(\.load))
+            let states = Dictionary(uniqueKeysWithValues: loops.flatMap(\.shards).map { ($0.id, $0) })
+            completion(document(states, first.peers, counters), cluster.shards.map { states[$0.id]?.load ?? ShardLoad.none })
         }
     }
 
-    private func document(_ states: [ShardState], _ peers: [PeerStatus], _ counters: TransportCounters) -> StatusDocument {
+    private func document(_ states: [ShardID: ShardState], _ peers: [PeerStatus], _ counters: TransportCounters) -> StatusDocument {
         let sizes = disk.sizes.replicas
+        // Another loop may not know a new shard yet.
+        func view(of shard: ShardDescription) -> StatusDocument.Shard {
+            var view = states[shard.id]?.report.map { status(shard, $0) } ?? status(shard, leader: states[shard.id]?.remoteLeader)
+            view.nodes = cluster.nodes(of: shard).map(name)
+            view.fileBytes = sizes[shard.name]?.total
+            return view
+        }
+        var map = map
+        map.replica = view(of: cluster.map)
         return StatusDocument(
             version: Version.text, supportedFeatureLevel: FeatureLevel.newest.rawValue, cluster: cluster.name, node: node.name,
-            datacenter: node.datacenter, processID: getpid(),
+            datacenter: (cluster.node(node.id) ?? node).datacenter, processID: getpid(),
             uptimeSeconds: Int64((WallClock.microseconds() &- startedAt) / 1_000_000), clients: shards.gateway?.connectedClients ?? 0,
             nodes: cluster.nodes.map {
                 .init(name: $0.name, datacenter: $0.datacenter, peer: $0.peer.description, client: $0.client.description)
             },
-            shards: cluster.shards.enumerated().map { ordinal, shard in
-                var view = states[ordinal].report.map { status(shard, $0) } ?? status(shard, leader: states[ordinal].remoteLeader)
-                view.nodes = cluster.nodes(of: shard).map(name)
-                view.fileBytes = sizes.indices.contains(ordinal) ? sizes[ordinal].total : nil
-                return view
-            }, peers: peers.map(status),
-            transport: StatusDocument.Transport(counters))
+            shards: cluster.shards.map(view), peers: peers.map(status),
+            transport: StatusDocument.Transport(counters), map: map)
     }
 
     private func status(_ shard: ShardDescription, _ report: ShardReport) -> StatusDocument.Shard {

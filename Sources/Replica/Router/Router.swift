@@ -33,11 +33,14 @@ package protocol NodeDescriber: AnyObject {
 /// command where each part may stand alone (MGET, EXISTS, DEL), and refuses it otherwise (MSET). Confined to one thread, which is that of
 /// its executors.
 package final class Router: CommandService {
-    let cluster: ClusterDescription
+    private(set) var cluster: ClusterDescription
     /// In the order of `cluster.shards`. Some get their keys from another one.
-    private(set) var shards: [any CommandExecutor]
+    private(set) var shards: [any CommandExecutor] = []
     /// The same, each by itself.
-    package private(set) var plainShards: [any CommandExecutor]
+    private var plainShards: [ShardID: any CommandExecutor] = [:]
+    /// The group of the cluster's map. No key leads there: only operators reach it.
+    package var map: (any CommandExecutor)?
+    private let clock: RouterClock
     /// Nil where a node's replicas stay as they are.
     package weak var host: (any NodeHost)?
     private var reportsChanges = false
@@ -48,26 +51,51 @@ package final class Router: CommandService {
         cluster: ClusterDescription, shards: [any CommandExecutor], describer: any NodeDescriber, random: @escaping () -> UInt64,
         clock: RouterClock = RouterClock(now: { .zero }, later: { $1() })
     ) {
-        invariant(cluster.shards.count == shards.count && !shards.isEmpty, "every shard of the cluster has an executor")
         self.cluster = cluster
-        replicasOfEachWrite = (cluster.shards.map { cluster.nodes(of: $0).count }.min() ?? 1) / 2
-        self.shards = shards
-        plainShards = shards
         self.describer = describer
         self.random = random
-        for (ordinal, shard) in cluster.shards.enumerated() {
-            guard let source = cluster.shards.firstIndex(where: { $0.id == shard.source }) else { continue }
-            self.shards[ordinal] = ArrivingShard(
-                name: shard.name, firstKey: shard.keys.lower,
-                timeMax: TimeSpan(nanoseconds: cluster.settings.requestTimeout.nanoseconds / 2),
-                clock: clock, own: { [unowned self] in plainShards[ordinal] }, former: { [unowned self] in self.shards[source] })
+        self.clock = clock
+        use(cluster, shards: shards)
+    }
+
+    /// Routes by a cluster that has all shards so far, and perhaps new ones. Commands that are under way keep their order.
+    package func use(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
+        invariant(next.shards.count == executors.count && !executors.isEmpty, "every shard of the cluster has an executor")
+        var routed = Dictionary(uniqueKeysWithValues: zip(cluster.shards.map(\.id), shards))
+        for (shard, executor) in zip(next.shards, executors) where routed[shard.id] == nil {
+            plainShards[shard.id] = executor
+            if reportsChanges { executor.reportChanges(true) }
+            // Each shard comes behind its source.
+            routed[shard.id] = shard.source.map { arriving(shard, from: $0, routed[$0] as? ArrivingShard) } ?? executor
         }
+        cluster = next
+        shards = next.shards.compactMap { routed[$0.id] }
+        replicasOfEachWrite = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
+    }
+
+    private func arriving(_ shard: ShardDescription, from source: ShardID, _ arrivingSource: ArrivingShard?) -> ArrivingShard {
+        ArrivingShard(
+            name: shard.name, firstKey: shard.keys.lower, timeMax: TimeSpan(nanoseconds: cluster.settings.requestTimeout.nanoseconds / 2),
+            clock: clock, own: { [unowned self, id = shard.id] in known(id) }, former: { [unowned self] in arrivingSource ?? known(source) }
+        )
+    }
+
+    private func known(_ id: ShardID) -> any CommandExecutor {
+        guard let executor = plainShards[id] else { fatalError("invariant violated: a router keeps its shards") }
+        return executor
     }
 
     /// A shard by itself, also if another one still has its keys.
-    package func plainShard(_ id: ShardID) -> (any CommandExecutor)? {
-        cluster.shards.firstIndex { $0.id == id }.map { plainShards[$0] }
+    package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { plainShards[id] }
+
+    /// The groups are the shards, and behind them the map.
+    package func group(_ ordinal: Int) -> ShardDescription { ordinal < shards.count ? cluster.shards[ordinal] : cluster.map }
+
+    func ordinal(ofGroup name: String) -> Int? {
+        map != nil && name == ClusterDescription.mapName ? shards.count : cluster.shards.firstIndex { $0.name == name }
     }
+
+    func executor(ofGroup ordinal: Int) -> any CommandExecutor { (ordinal == shards.count ? map : nil) ?? shards[ordinal] }
 
     @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
         switch request {
@@ -97,17 +125,19 @@ package final class Router: CommandService {
     }
 
     /// Commands from now on go to this executor. The earlier one still answers those that it has.
-    package func use(_ executor: any CommandExecutor, forShard ordinal: Int) {
+    package func use(_ executor: any CommandExecutor, forGroup id: ShardID) {
+        if id == ClusterDescription.mapID { map = executor }
+        guard let ordinal = cluster.shards.firstIndex(where: { $0.id == id }) else { return }
         if reportsChanges {
-            plainShards[ordinal].reportChanges(false)
+            known(id).reportChanges(false)
             executor.reportChanges(true)
         }
-        plainShards[ordinal] = executor
+        plainShards[id] = executor
         if cluster.shards[ordinal].source == nil { shards[ordinal] = executor }
     }
 
     package var shardCount: Int { shards.count }
-    package let replicasOfEachWrite: Int
+    package private(set) var replicasOfEachWrite = 0
 
     package func statusJSON(completion: @escaping (String) -> Void) { describer.statusJSON(completion: completion) }
 

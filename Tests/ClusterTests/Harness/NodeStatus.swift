@@ -28,6 +28,11 @@ struct NodeStatus: Decodable {
         var protocolVersion: Int?
     }
 
+    struct Map: Decodable {
+        var epoch: Int
+    }
+
+    var map: Map?
     var node: String
     var version: String
     var shards: [Shard]

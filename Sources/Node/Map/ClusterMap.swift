@@ -1,0 +1,50 @@
+import Foundation
+import Sharding
+
+/// What the cluster has agreed to be (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
+struct ClusterMap: Codable, Hashable, Sendable {
+    /// Grows with each change of the rows.
+    var epoch: Int
+    var rows: ClusterRows
+    /// What `decree apply` has begun and not finished.
+    var change: String?
+
+    /// The map begins with the file of any node. The files of others may differ on purpose, so this epoch changes no node.
+    static let firstEpoch = 1
+}
+
+extension ClusterMap {
+    init(json: String) throws(ExitFailure) {
+        guard let map = try? JSONDecoder().decode(ClusterMap.self, from: Data(json.utf8)), Self.firstEpoch..<1 << 53 ~= map.epoch else {
+            throw .configuration("this is no map as DECREE MAP returns it: use decree apply")
+        }
+        self = map
+    }
+}
+
+/// A node's copy of the map, from which it starts.
+struct MapCopy: Codable, Hashable, Sendable {
+    var map: ClusterMap
+    /// The node's cluster file when it took the map. What differs from this later is an operator's edit.
+    var file: ClusterRows
+
+    static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/copy.json" }
+
+    /// Nil if the node has none.
+    static func read(_ directory: String) throws(ExitFailure) -> MapCopy? {
+        let path = path(directory)
+        guard FileManager.default.fileExists(atPath: path) else { return nil }
+        guard let data = FileManager.default.contents(atPath: path), let copy = try? JSONDecoder().decode(MapCopy.self, from: data) else {
+            throw .inputOutput(
+                "\(path) can't be read as a copy of the map: delete it, and start with the cluster file that was applied last")
+        }
+        return copy
+    }
+
+    /// The caller holds the directory's lock.
+    func write(_ directory: String) throws(ExitFailure) {
+        let file = try OutputFile(Self.path(directory))
+        try file.write(Array((JSONText.of(self) + "\n").utf8))
+        try file.finish()
+    }
+}

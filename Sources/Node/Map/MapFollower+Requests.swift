@@ -1,0 +1,106 @@
+import KeyValue
+import Replica
+import Sharding
+import Storage
+
+/// What a cluster file would mean for a node: the answer to `DECREE MAP CHECK`.
+enum FileEffect: String {
+    case same, live, restart
+}
+
+extension MapFollower {
+    func reply(to request: NodeRequest) async -> AdministrationReply {
+        do throws(ExitFailure) {
+            switch request {
+            case .map(let words): return try await reply(toMap: words.first?.uppercased(), Array(words.dropFirst()))
+            case .middle(let shard): return .bytes(try middle(of: shard))
+            case .takeClusterFile(let text):
+                guard startAgain != nil else {
+                    throw .configuration("this node runs inside another program, whose files it leaves alone: use decree apply")
+                }
+                let file = try ParsedFile(text: text)
+                try await takeUp(try configuration.changed(to: file), edit: file)
+                restartIfNeeded()
+                return .done
+            }
+        } catch {
+            return .refused((error.isUnavailable ? "UNAVAILABLE " : "ERR ") + error.description)
+        }
+    }
+
+    private func reply(toMap verb: String?, _ words: [String]) async throws(ExitFailure) -> AdministrationReply {
+        switch (verb, words.count) {
+        case (nil, 0): return .bytes(Array(JSONText.of(try await current()).utf8))
+        case ("CHECK", 1): return .bytes(Array(try effect(of: try ParsedFile(text: words[0])).rawValue.utf8))
+        case ("SET", 2): try await set(try ClusterMap(json: words[1]), atEpoch: words[0])
+        case ("TAKE", 1): try await follow(try ClusterMap(json: words[0]))
+        case ("TAKE", 2): return try await take(try ClusterMap(json: words[0]), try ParsedFile(text: words[1]))
+        case ("FINISH", 1):
+            let former = try await current()
+            guard String(former.epoch) == words[0] else { throw Self.overtaken }
+            if former.change != nil { try await replace(former, with: ClusterMap(epoch: former.epoch, rows: former.rows)) }
+        default: throw .usage("write DECREE MAP [CHECK file | SET epoch map | TAKE map [file] | FINISH epoch], or use decree apply")
+        }
+        return .done
+    }
+
+    static let overtaken = ExitFailure.configuration(
+        "somebody else has changed the map meanwhile: see with decree apply --plan what your file would take back")
+
+    private func current() async throws(ExitFailure) -> ClusterMap {
+        guard let map = try await table.read() else { throw .unavailable("the map has only just begun: try again") }
+        return map
+    }
+
+    private func effect(of file: ParsedFile) throws(ExitFailure) -> FileEffect {
+        let next = try configuration.changed(to: file)
+        if startAgain != nil, started.needsRestart(for: next.cluster) { return .restart }
+        return next.rows == configuration.rows ? .same : .live
+    }
+
+    private func set(_ map: ClusterMap, atEpoch expected: String) async throws(ExitFailure) {
+        let former = try await current()
+        // The answer to an earlier attempt may have been lost.
+        if former.epoch == map.epoch, former.rows == map.rows { return }
+        guard String(former.epoch) == expected, map.epoch > former.epoch else { throw Self.overtaken }
+        // Other nodes may run with a map that this one has not seen yet.
+        let isBehind = former.epoch > max(epoch, ClusterMap.firstEpoch)
+        let known = if isBehind { try former.rows.cluster(source: "the map") } else { configuration.cluster }
+        if let obstacle = known.obstacle(to: try map.rows.cluster(source: "the new map")) { throw .configuration(obstacle) }
+        try await replace(former, with: map)
+    }
+
+    private func replace(_ former: ClusterMap, with map: ClusterMap) async throws(ExitFailure) {
+        guard try await table.replace(former, with: map) else { throw Self.overtaken }
+    }
+
+    /// Stores the file that a map was made from, and starts again if the settings are new. The node does not need the file.
+    private func take(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
+        guard map.epoch >= epoch else { throw Self.overtaken }
+        guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }
+        var (next, reply) = (try configuration.changed(to: file), AdministrationReply.done)
+        if startAgain != nil, next.file.rows != file.rows {
+            do throws(ExitFailure) {
+                try file.store(at: next.path)
+                next.file = file
+            } catch { reply = .progress("keeps its former cluster file, and starts from its copy of the map: \(error)") }
+        }
+        try await takeUp(next, map: map)
+        restartIfNeeded()
+        return reply
+    }
+
+    private func middle(of name: String) throws(ExitFailure) -> [UInt8] {
+        let (cluster, path) = (configuration.cluster, "\(configuration.directory)/\(name)")
+        guard let shard = cluster.shards.first(where: { $0.name == name }), ReplicaPaths.isReplica(path) else {
+            throw .configuration("this node has no replica of such a shard: see decree status for those that have")
+        }
+        let sample: [(key: [UInt8], byteCount: Double)]
+        do throws(StorageError) { sample = try TableSample.keys(inReplica: path) } catch { throw ExitFailure(error) }
+        let keys = sample.map { (key: Database.name(of: $0.key), byteCount: $0.byteCount) }.filter { shard.keys.contains($0.key) }
+        guard let middle = cluster.settings.families.middle(of: keys) else {
+            throw .configuration("\(name) has no middle: its table's file has fewer than two keys or families of keys")
+        }
+        return middle
+    }
+}

@@ -1,0 +1,30 @@
+import Replica
+import Synchronization
+
+/// The queue of a node's `MapFollower`. May be used on any thread.
+final class NodeRequests: Sendable {
+    enum Event: Sendable {
+        case request(NodeRequest, answer: @Sendable (AdministrationReply) -> Void)
+        case found(ClusterMap)
+    }
+
+    static let busy = AdministrationReply.refused("BUSY this node is stopping, or has many such requests waiting; try again")
+
+    private let queue = AsyncStream.makeStream(of: Event.self, bufferingPolicy: .bufferingOldest(32))
+    private let finished = Atomic(false)
+
+    var events: AsyncStream<Event> { queue.stream }
+    var isFinished: Bool { finished.load(ordering: .relaxed) }
+
+    func add(_ request: NodeRequest, answer: @escaping @Sendable (AdministrationReply) -> Void) {
+        guard case .enqueued = queue.continuation.yield(.request(request, answer: answer)) else { return answer(Self.busy) }
+    }
+
+    /// A full queue drops it. It comes again.
+    func found(_ map: ClusterMap) { queue.continuation.yield(.found(map)) }
+
+    func finish() {
+        finished.store(true, ordering: .relaxed)
+        queue.continuation.finish()
+    }
+}

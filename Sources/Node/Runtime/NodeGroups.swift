@@ -1,0 +1,48 @@
+import Paxos
+import Sharding
+
+/// The shards and the map, in the order in which this start of the node has learnt of them. A group keeps its ordinal and its event loop,
+/// since leases and storage's completions name it by them. A router has ordinals of its own, which follow the keys.
+struct NodeGroups: Sendable {
+    private(set) var cluster: ClusterDescription
+    private(set) var all: [ShardDescription]
+    /// The event loop of each.
+    private(set) var owners: [Int]
+    private(set) var ordinals: [ShardID: Int]
+    let loopCount: Int
+
+    init(_ cluster: ClusterDescription, _ placement: LoopPlacement) {
+        self.cluster = cluster
+        all = cluster.shards + [cluster.map]
+        owners = placement.owners + [LoopPlacement.first]
+        ordinals = Dictionary(uniqueKeysWithValues: all.enumerated().map { ($1.id, $0) })
+        loopCount = placement.count
+    }
+
+    /// `next` has all shards so far.
+    mutating func use(_ next: ClusterDescription) {
+        cluster = next
+        for group in next.shards + [next.map] {
+            if let ordinal = ordinals[group.id] {
+                all[ordinal] = group
+            } else {
+                ordinals[group.id] = all.count
+                // The map has next to nothing to do, and does not count.
+                owners.append((all.count - 1) % loopCount)
+                all.append(group)
+            }
+        }
+    }
+
+    func ordinal(_ id: ShardID) -> Int {
+        guard let ordinal = ordinals[id] else { fatalError("invariant violated: a node knows a group before it routes to it") }
+        return ordinal
+    }
+}
+
+extension ShardDescription {
+    var isMap: Bool { id == ClusterDescription.mapID }
+
+    /// Where a replica lies in its node's directory.
+    var folder: String { isMap ? ReplicaPaths.mapFolder : name }
+}

@@ -1,0 +1,78 @@
+import Replica
+import Sharding
+
+/// The map, and the changes that are under way.
+extension ClusterStatus {
+    /// The same with the map as one more shard, for what treats all groups alike. A map that waits for its bootstrap is left out.
+    var withMap: ClusterStatus {
+        guard nodes.contains(where: { $0.status?.map?.replica?.configuration ?? 0 > 0 }) else { return self }
+        var status = self
+        for place in nodes.indices {
+            if let replica = nodes[place].status?.map?.replica { status.nodes[place].status?.shards.append(replica) }
+        }
+        return status
+    }
+
+    /// Within an epoch, a finished change is the newer state.
+    var newestMap: StatusDocument.Map? {
+        nodes.compactMap { $0.status?.map }.max { ($0.epoch, $0.change == nil ? 1 : 0) < ($1.epoch, $1.change == nil ? 1 : 0) }
+    }
+
+    var mapVoters: [String] { nodes.compactMap { $0.status?.map?.replica }.max { $0.configuration < $1.configuration }?.voters ?? [] }
+
+    var mapLine: String? {
+        guard let map = newestMap else { return nil }
+        guard !mapVoters.isEmpty else { return "map: begins once all nodes run this release and reach each other" }
+        let leader = withMap.leader(of: ClusterDescription.mapName).map { ", led by \($0)" } ?? ""
+        return "map: epoch \(map.epoch), on \(mapVoters.joined(separator: ", "))\(leader)"
+    }
+
+    var findingsOfChanges: [ClusterFinding] {
+        guard let map = newestMap else { return [] }
+        var steps = newestShards.indices.flatMap { row($0).steps }
+        if steps.count > Self.stepsShownMax { steps[Self.stepsShownMax...] = ["\(steps.count - Self.stepsShownMax) more"] }
+        var findings = nodes.compactMap { finding(of: $0, newestEpoch: map.epoch) }
+        let parts = [
+            map.change.map { "A change is under way: \($0)." }, steps.isEmpty ? nil : "Still to do: \(steps.joined(separator: "; ")).",
+        ].compactMap(\.self)
+        if !parts.isEmpty {
+            findings.append(.init(weight: .passing, text: parts.joined(separator: " "), advice: "Run decree apply, unless it is running."))
+        }
+        let voting = nodes.filter { ["leader", "follower"].contains($0.status?.map?.replica?.role) }
+        if !mapVoters.isEmpty, voting.allSatisfy({ $0.status?.map?.replica?.leader == nil }) {
+            findings.append(
+                .init(
+                    weight: .warning, text: "Nobody leads the map, so decree apply has to wait.",
+                    advice: "More than half of its nodes (\(mapVoters.joined(separator: ", "))) have to run and to reach each other."))
+        }
+        return findings
+    }
+
+    private static let stepsShownMax = 8
+
+    private func finding(of node: Answer, newestEpoch: Int) -> ClusterFinding? {
+        guard let map = node.status?.map else { return nil }
+        if let difference = map.difference {
+            return .init(weight: .warning, text: "\(node.name) does not run as the map says.", advice: "The reason: \(difference).")
+        }
+        if map.replica?.role == ShardReport.Role.notMember.rawValue, mapVoters.contains(node.name) {
+            return .init(
+                weight: .warning, text: "\(node.name) has lost its replica of the map.",
+                advice: "Run decree replace --endpoint \(node.client) --node \(node.name).")
+        }
+        guard max(map.epoch, ClusterMap.firstEpoch) < newestEpoch else { return nil }
+        return .init(weight: .passing, text: "\(node.name) is at epoch \(map.epoch) of the map.", advice: "It follows by itself.")
+    }
+
+    /// What is left to do for the only shard of a `row`.
+    private var steps: [String] {
+        guard let name = shardNames.first, let leader = leader(of: name), let view = replica(of: name, on: leader) else { return [] }
+        var steps = (view.keyMoves ?? []).filter { $0.stage != StatusDocument.KeyMove.finished }.map {
+            "\($0.shard) gets its keys from \(name), \($0.copiedCount) copied"
+        }
+        if let wanted = view.nodes, let members = view.members, Set(wanted) != Set(members.filter(\.isVoter).map(\.node)) {
+            steps.append("\(name) moves from \(view.voters.joined(separator: ", ")) to \(wanted.joined(separator: ", "))")
+        }
+        return steps
+    }
+}

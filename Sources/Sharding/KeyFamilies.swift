@@ -1,0 +1,40 @@
+/// Keys that are the same up to and including their first delimiter are a family. No split divides a family.
+package struct KeyFamilies: Hashable, Sendable {
+    /// Empty where each key stands alone.
+    private let delimiter: [UInt8]
+
+    package init(delimiter: String = "") { self.delimiter = Array(delimiter.utf8) }
+
+    /// The first key that the family of `key` can have. A key without the delimiter stands for itself.
+    package func start(of key: [UInt8]) -> [UInt8] {
+        guard !delimiter.isEmpty, let place = key.indices.first(where: { key[$0...].starts(with: delimiter) }) else { return key }
+        return Array(key[..<(place + delimiter.count)])
+    }
+
+    /// The shortest border between two families that has about as many bytes before it as from it on. Nil with fewer than two families.
+    package func middle(of keys: [(key: [UInt8], byteCount: Double)]) -> [UInt8]? {
+        let sizes = Dictionary(keys.map { (start(of: $0.key), $0.byteCount) }, uniquingKeysWith: +)
+        let families = sizes.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        guard families.count > 1 else { return nil }
+        let half = families.reduce(0) { $0 + $1.value } / 2
+        var (place, before) = (1, families[0].value)
+        while place < families.count - 1, before + families[place].value / 2 < half {
+            before += families[place].value
+            place += 1
+        }
+        let common = zip(families[place - 1].key, families[place].key).prefix { $0 == $1 }.count
+        return Array(families[place].key.prefix(common + 1))
+    }
+}
+
+extension ClusterDescription {
+    func validateFamilies() throws(ClusterProblem) {
+        for shard in shards where shard.source != nil {
+            let start = settings.families.start(of: shard.keys.lower)
+            guard start != shard.keys.lower else { continue }
+            throw ClusterProblem(
+                field: "shards.\(shard.name).keys",
+                text: "a split at \(KeyText.quoted(shard.keys.lower)) divides a family of keys: split at \(KeyText.quoted(start))")
+        }
+    }
+}
