@@ -20,10 +20,10 @@ class RespError(Exception):
 
 
 class Resp:
-    """A blocking RESP connection: one command at a time, errors as RespError."""
+    """A blocking RESP connection: one command at a time, errors as RespError. `port` is one of loopback, or a host and a port."""
 
     def __init__(self, port, timeout=2.0):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout)
+        self.socket = socket.create_connection(port if isinstance(port, tuple) else ("127.0.0.1", port), timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.reader = self.socket.makefile("rb")
 
@@ -152,10 +152,12 @@ class Cluster:
     def endpoint(self, node):
         return f"127.0.0.1:{self.clients[node]}"
 
+    def command(self, node):
+        return [self.executable, "serve", "--config", self.config, "--node", node, "--data", self.data(node), *self.options]
+
     def start(self, node):
         with open(self.log(node), "ab") as log:
-            command = [self.executable, "serve", "--config", self.config, "--node", node, "--data", self.data(node), *self.options]
-            self.processes[node] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.processes[node] = subprocess.Popen(self.command(node), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def kill(self, *nodes):
         for node in nodes:
