@@ -74,7 +74,7 @@ class Machines(Cluster):
             sizes = [self.sizes(node, shard["name"]) for shard in self.status(node)["shards"] if shard["role"] != "none"]
             with open(f"/proc/{self.processes[node].pid}/statm") as file:
                 memory = int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
-            counts = (sum(size["table"] for size in sizes), sum(sum(size.values()) for size in sizes), memory)
+            counts = (sum(size["table"] + size["table-wal"] for size in sizes), sum(sum(size.values()) for size in sizes), memory)
             usage[node] = (len(sizes), *map(report.megabytes, counts))
         return usage
 
@@ -106,7 +106,7 @@ class Load:
         for node in itertools.takewhile(lambda _: self.is_running, itertools.cycle(datacenter)):
             try:
                 with contextlib.closing(Resp(self.cluster.clients[node], 15)) as connection:
-                    while self.is_running:
+                    while self.is_running and node in self.cluster.nodes:
                         self.call(connection, random.choice(("INCR", "INCR", "GET")), key)
                         time.sleep(self.interval)
             except RespError as error:
