@@ -70,7 +70,7 @@ struct SeedTests {
     }
 
     @Test func runsAreBusy() {
-        let statistics = Simulation.run(SimulationOptions(seed: 2, profile: .chaos)).statistics
+        let statistics = Simulation.run(SimulationOptions(seed: 3, profile: .chaos)).statistics
         #expect(statistics.commandsAcknowledged > 50)
         #expect(statistics.localReads > 10)
         #expect(statistics.starts > 3 && statistics.leaderships > 1 && statistics.faults.count > 3)

@@ -9,12 +9,13 @@ package struct ReplicaDirectory: Hashable, Sendable {
     /// Whether a new replica here is a witness. One that exists stays what it is.
     let makesWitness: Bool
 
-    /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open.
-    package init(nodeDirectory: String, owner: ReplicaOwner, makesWitness: Bool = false) throws(StorageError) {
+    /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open. `folder` lies in it, and is by default
+    /// named after the shard.
+    package init(nodeDirectory: String, owner: ReplicaOwner, folder: String? = nil, makesWitness: Bool = false) throws(StorageError) {
         guard !owner.shardName.isEmpty, !owner.shardName.hasPrefix("."), !owner.shardName.contains("/") else {
             throw StorageError(.other, "a shard's name is a directory's name: '\(owner.shardName)' can't be one")
         }
-        path = nodeDirectory + "/" + owner.shardName
+        path = nodeDirectory + "/" + (folder ?? owner.shardName)
         self.nodeDirectory = nodeDirectory
         self.owner = owner
         self.makesWitness = makesWitness
