@@ -40,6 +40,14 @@ extension ClusterDescription {
         }
         let (former, ranges) = (originalRanges.map { "\($0.name) \($0.text)" }, next.originalRanges.map { "\($0.name) \($0.text)" })
         guard former != ranges else { return obstacle(toSplitsOf: next) }
+        // Nodes compare the ranges as they are written, and the parts of a split range add up to its shortest form.
+        for (old, new) in zip(originalRanges, next.originalRanges) where old.name == new.name && old.text != new.text {
+            guard let one = try? KeyRange(text: old.text), let other = try? KeyRange(text: new.text), one.lower == other.lower,
+                one.upper == other.upper
+            else { break }
+            return
+                "the nodes know the keys of \(old.name) as '\(old.text)': first write '\(new.text)' into each node's file, and start them all again"
+        }
         let changed = ranges.first { !former.contains($0) } ?? former.first { !ranges.contains($0) } ?? ""
         return
             "it gives keys to other shards than before (\(changed)): a new shard gets its keys from another one, which it names with from:"

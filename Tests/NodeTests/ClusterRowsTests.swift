@@ -50,6 +50,7 @@ import Testing
         #expect(try whole.obstacle(to: third(from: "t")) == nil)
         #expect(try split.obstacle(to: third(from: "s"))?.contains("does not have its keys") == true)
         #expect(split.obstacle(to: whole)?.contains("takes back the split") == true)
+        #expect(try parse(file(["s: { keys: 'a..b' }"])).obstacle(to: split)?.contains("first write 'a*'") == true)
     }
 
     @Test func aSplitWithinAFamilyIsRefused() throws {
