@@ -34,6 +34,11 @@ struct SeedTests {
         #expect(Simulation.run(options).digest == first.digest, "one seed is one run")
     }
 
+    @Test func aStaleMapCostsOnlyRetries() {
+        let statistics = expectKept(SimulationOptions(seed: 10020, profile: .lan, shardCount: 2)).statistics
+        #expect(statistics.faults["refused for a stale map", default: 0] > 0)
+    }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")

@@ -91,7 +91,8 @@ extension Simulation {
     /// Sends a request to a node, through its router. Returns the number of the call, or nil if the node's process can't take commands now.
     @discardableResult
     func ask(_ request: ClientRequest, at node: SimulatedNode, then: ((ServiceReply) -> Void)? = nil) -> Int? {
-        guard let life = node.life, life.canTakeCommands, let router = life.router else { return nil }
+        guard let life = node.life, life.canTakeCommands, let router = life.anyRouter else { return nil }
+        let isStale = life.router == nil
         let number = calls.count
         append(request.input, request.key, isLocal: request.isLocal, at: node, life)
         // Wall clocks differ by up to a tenth of a second, and by some hundredths of the time since they were set. Another leader may take another one's
@@ -100,7 +101,9 @@ extension Simulation {
         note("\(node.id) ← #\(number) \(request.input) \(request.key)\(request.isLocal ? " locally" : "")")
         life.perform { [unowned life, unowned self] in
             router.execute(request.serviceRequest) { answer in
-                let reply = request.reply(answer)
+                let isElsewhere = isStale && answer == .outcome(.failed(.keysElsewhere))
+                if isElsewhere { self.count("refused for a stale map") }
+                let reply = isElsewhere ? ServiceReply.failed(.unavailable("the keys have moved")) : request.reply(answer)
                 if life.isOver { return self.fail("answers: #\(number) is answered by a process that has ended") }
                 self.answered(number, reply)
                 self.tally(reply, request.name, isLocal: request.isLocal)

@@ -13,7 +13,9 @@ final class NodeLife {
     let number: UInt64
     let vfs: FaultVFS
     private(set) var shards: [ShardLife] = []
-    private(set) var router: Router?
+    private(set) var anyRouter: Router?
+    /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
+    var router: Router? { anyRouter?.shardCount == shards.count ? anyRouter : nil }
     /// Its shards come one after the other, so that they often wait.
     let elections = ElectionTurns(candidatesMax: 1)
     let leases: SharedLeases
@@ -58,14 +60,15 @@ final class NodeLife {
                 StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage),
                 reports.handlers(shard: ordinal))
         }
+        let map = simulation.map(at: node.id)
         let router = Router(
-            cluster: simulation.cluster, shards: shards.map(\.server), describer: NoDescription(),
+            cluster: map, shards: shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),
             random: { [unowned node] in node.random.next() },
             clock: RouterClock(
                 now: { [unowned node] in node.clock.local(node.simulation.now) },
                 later: { [unowned self] time, body in simulation.after(time) { [weak self] in self?.perform(body) } }))
         for shard in shards { shard.server.shard = { [unowned router] in router.plainShard($0) } }
-        self.router = router
+        anyRouter = router
     }
 
     /// The cluster's identity, as the node's transport gets it.
@@ -149,7 +152,7 @@ final class NodeLife {
     func release() {
         for shard in shards { shard.release() }
         shards = []
-        router = nil
+        anyRouter = nil
     }
 }
 

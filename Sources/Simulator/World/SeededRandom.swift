@@ -16,6 +16,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
 
     enum Stream {
         case cluster, limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
+        case maps
         /// The effects of one strike of the fault schedule.
         case strike(Int)
         case node(NodeID)
@@ -37,6 +38,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
             case .transfers: 12
             case .lulls: 13
             case .witnesses: 14
+            case .maps: 15
             case .strike(let index): 1 << 32 + UInt64(index)
             case .node(let id): 2 << 32 + UInt64(id.rawValue)
             case .client(let index, let id): 3 << 32 + UInt64(index) << 16 + UInt64(id.rawValue)

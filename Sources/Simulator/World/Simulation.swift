@@ -44,6 +44,8 @@ package final class Simulation {
     private var wrongClocks: Set<NodeID> = []
     /// From here on, the wall clocks of a quorum may be wrong.
     private(set) var clocksAreRightUntil = Instant.distantFuture
+    /// Nodes that do not have the last map yet.
+    lazy var staleNodes = Set(options.changesMaps ? cluster.nodes.map(\.id) : [])
     var areElectionsCrowded = false
     /// Whether clients are still sending commands.
     var isUnderLoad = true

@@ -74,6 +74,13 @@ package struct SimulationOptions: Hashable, Sendable {
         return forcesWitnesses || seed >= 10_000 && planned == nil && recordsCallsOfNode == nil && random.isTrue(perMille: 200)
     }
 
+    /// Whether running nodes take up new maps. Like witnesses, low seeds do not draw this.
+    var changesMaps: Bool {
+        guard seed >= 10_000, scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
+        var random = SeededRandom(seed: seed, .maps)
+        return random.isTrue(perMille: movesKeys ? 600 : 100)
+    }
+
     /// The command that repeats this run.
     package var replayCommand: String {
         let nodes = nodeCount.map { " --nodes \($0)" } ?? ""

@@ -1,0 +1,47 @@
+import Paxos
+import Replica
+import Sharding
+
+/// Running nodes take up new maps, each at a moment of its own. A node with a stale map knows nothing of splits, even after the keys have moved.
+extension Simulation {
+    func map(at node: NodeID) -> ClusterDescription {
+        guard options.movesKeys, staleNodes.contains(node), let first = cluster.shards.first else { return cluster }
+        let keys = KeyRange(lower: first.keys.lower, upper: cluster.shards.last?.keys.upper, text: "*")
+        let whole = ShardDescription(id: first.id, name: first.name, keys: keys, preferredLeader: first.preferredLeader)
+        return ClusterDescription(name: cluster.name, nodes: cluster.nodes, shards: [whole], settings: cluster.settings)
+    }
+
+    /// Until it has the last map, a node also prefers other leaders than its peers do.
+    func changeMaps(within load: TimeSpan) {
+        var random = SeededRandom(seed: options.seed, .maps)
+        for node in nodes {
+            let last = TimeSpan(nanoseconds: Int64(random.below(Int(load.nanoseconds) + 1)))
+            let leader = random.pick(nodes).id
+            after(last / 2) { node.life?.takeUpMap(preferring: leader) }
+            after(last) { [self] in
+                staleNodes.remove(node.id)
+                node.life?.takeUpMap(preferring: nil)
+            }
+        }
+    }
+}
+
+extension NodeLife {
+    fileprivate func takeUpMap(preferring leader: NodeID?) {
+        perform { [unowned self] in
+            let map = simulation.map(at: node.id)
+            for life in shards {
+                let (shard, former) = (life.description, life.server.settings)
+                let next = ShardDescription(
+                    id: shard.id, name: shard.name, keys: shard.keys, preferredLeader: leader ?? shard.preferredLeader, nodes: shard.nodes,
+                    source: shard.source, witnesses: shard.witnesses)
+                life.server.use(
+                    ShardServer.Settings(
+                        shard: next, node: former.node, nodes: former.nodes, cluster: former.cluster, group: former.group,
+                        limits: former.limits, receivers: map.receivers(of: shard)))
+            }
+            anyRouter?.use(map, shards: shards.prefix(map.shards.count).map(\.server))
+            simulation.count("map taken up")
+        }
+    }
+}
