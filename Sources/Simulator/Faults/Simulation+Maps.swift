@@ -15,7 +15,9 @@ extension Simulation {
     func changeMaps(within load: TimeSpan) {
         var random = SeededRandom(seed: options.seed, .maps)
         for node in nodes {
-            let last = TimeSpan(nanoseconds: Int64(random.below(Int(load.nanoseconds) + 1)))
+            // Keys move only once their leader has the map. So some nodes have it early, and some stay stale to the end.
+            let span = TimeSpan(nanoseconds: Int64(random.below(Int(load.nanoseconds) + 1)))
+            let last = random.pick([span / 10, span / 10, span, load])
             let leader = random.pick(nodes).id
             after(last / 2) { node.life?.takeUpMap(preferring: leader) }
             after(last) { [self] in
