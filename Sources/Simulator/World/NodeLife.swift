@@ -19,7 +19,7 @@ final class NodeLife {
     /// Its shards come one after the other, so that they often wait.
     let elections = ElectionTurns(candidatesMax: 1)
     let leases: SharedLeases
-    private let reports = StorageReports()
+    let reports = StorageReports()
     private(set) var isOver = false
     private(set) var isPaused = false
     private var backlog: [() -> Void] = []

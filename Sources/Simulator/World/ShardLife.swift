@@ -65,6 +65,8 @@ final class ShardLife {
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,
             snapshotExecutor: snapshotThread.executor, handlers: handlers, medium: medium,
             hashEvery: TableHashCheck.every, random: { node.random.next() })
+        // A real process ends at once if a store fails while it opens.
+        if let failure = life.reports.failure { throw failure }
         recovered =
             "\(description.name) promised \(stores.state.promise), chosen \(stores.state.chosenUpTo), \(stores.state.entries.count) more"
         let problems = simulation.peek(at: node) {

@@ -135,6 +135,8 @@ final class StorageReports: Sendable {
             noticed: { notice in self.contents.withLock { $0.notices.append(notice) } })
     }
 
+    var failure: StorageError? { contents.withLock { $0.failure } }
+
     func take() -> Contents {
         contents.withLock { contents in
             defer {
