@@ -2,7 +2,7 @@ import Gateway
 import KeyValue
 
 /// What one transaction has read so far, and what it is going to write. `DecreeStore.transaction` makes it.
-public struct DecreeTransaction {
+public struct DecreeTransaction: Sendable {
     struct Write {
         /// Nil deletes the key.
         let value: [UInt8]?

@@ -3,7 +3,8 @@ import Logging
 import ServiceLifecycle
 import UnixSignals
 
-/// The example of docs/embedding.md, so that it is compiled. `EmbeddingTests` compares the two.
+/// The example of docs/embedding.md, so that it is compiled. `EmbeddingTests` compares the two. Code in a `main.swift` runs on the main actor.
+@MainActor
 func example() async throws {
     let logger = Logger(label: "visits")
     let node = try await DecreeNode(clusterFile: "cluster.yaml", name: "dc1", directory: "data", logger: logger)
