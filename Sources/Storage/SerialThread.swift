@@ -54,8 +54,8 @@ package final class SerialThread: StorageExecutor {
     }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
-        // Work comes up to an eighth late, so that one wake-up serves many files.
-        let grid = UInt64(max(1, delay.nanoseconds / 8))
+        // Work comes up to an eighth late, so that one wake-up serves many files. A wider grid would make all of them work at once.
+        let grid = UInt64(min(max(1, delay.nanoseconds / 8), 500_000_000))
         let earliest = (DispatchTime.now() + .nanoseconds(Int(delay.nanoseconds))).uptimeNanoseconds
         let deadline = DispatchTime(uptimeNanoseconds: (earliest / grid + 1) * grid)
         let wakes = state.withLock { state in

@@ -14,6 +14,8 @@ final class TableWriter: Sendable {
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
     private let hasClosed: @Sendable (TableState) -> Void
+    /// From 0 to 999. If a thousand closed tables opened at the same moment, heartbeats would come too late for the leases.
+    private let spread: Int64
     private let reports = Mutex(StallReports())
     private let isCheckpointPlanned = Atomic(false)
     private let isShrinkingPlanned = Atomic(false)
@@ -35,12 +37,13 @@ final class TableWriter: Sendable {
         self.handlers = handlers
         self.medium = medium
         self.nodeDirectory = nodeDirectory
+        spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, failed: failed)
         // The next replica that opens can use this one's memory, and the elections need not share the processors with upkeep.
         if medium.limits.closesAtStart, (try? medium.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax, closeIfIdle(passes: 0)
         {
-            executor.enqueue(after: Self.lateUpkeep) { [weak self] in
+            executor.enqueue(after: Self.lateUpkeep + .milliseconds(60 * spread)) { [weak self] in
                 self?.planShrinking()
                 self?.planScrub()
             }
@@ -158,7 +161,7 @@ final class TableWriter: Sendable {
             guard let self, !file.isClosing else { return }
             guard let pause = file.perform({ (file) throws(StorageError) in try file.scrubSomeRows() }) else { return }
             // The next pass has to open the file again, so it comes later still.
-            planScrub(after: pause > 1 && closeIfIdle(passes: medium.limits.idlePassesMax) ? 8 * pause : pause)
+            planScrub(after: pause > 1 && closeIfIdle(passes: medium.limits.idlePassesMax) ? 8 * pause * (1000 + spread) / 1000 : pause)
         }
     }
 
