@@ -54,9 +54,9 @@ package struct GroupClock {
         self.lead = max(lead, Self.lead(of: Stamp(rawValue: time), at: now))
     }
 
-    package func isCorrectionDue(at now: Instant) -> Bool {
-        now >= correctedAt + (lead == nil ? Self.firstCorrectionInterval : Self.correctionInterval)
-    }
+    var correctionDueAt: Instant { correctedAt + (lead == nil ? Self.firstCorrectionInterval : Self.correctionInterval) }
+
+    package func isCorrectionDue(at now: Instant) -> Bool { now >= correctionDueAt }
 
     /// Corrects a leader's time. A leader that has not heard of the time begins with one that a quorum has reached.
     package mutating func correct(by electorate: Electorate, at now: Instant) {

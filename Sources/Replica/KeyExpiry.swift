@@ -9,6 +9,8 @@ struct KeyExpiry {
     /// The newest time in the log's proposals.
     private var said: UInt64 = 0
     private var isAsking = false
+    /// The table has to look at all keys again, also at those that it has reported before.
+    private(set) var isAnew = true
     /// Proposals with expired keys that are not applied yet.
     private var underWay = 0
 
@@ -32,10 +34,13 @@ struct KeyExpiry {
 
     /// When the table has to be asked; nil if only something else can make that due.
     func asksAt(besideClients: Bool) -> UInt64? {
-        isAsking || underWay >= (besideClients ? Self.underWayMaxBesideClients : Self.underWayMax) ? nil : next
+        isAsking || underWay >= (besideClients ? Self.underWayMaxBesideClients : Self.underWayMax) ? nil : isAnew ? 0 : next
     }
 
-    mutating func asks() { isAsking = true }
+    mutating func asks() { (isAsking, isAnew) = (true, false) }
+
+    /// Without the time nothing can be proposed, and the next time may be earlier. So keys that the table has reported may be left.
+    mutating func timeIsUnknown() { (isAnew, underWay) = (true, 0) }
 
     /// Returns the keys that have to be deleted.
     mutating func heard(_ expiry: TableExpiry) -> [[UInt8]] {

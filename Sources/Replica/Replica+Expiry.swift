@@ -26,13 +26,14 @@ extension Replica {
         let isNew = expiry.ballot != ballot
         if isNew { expiry = KeyExpiry(ballot: ballot) }
         let now = timing.now
+        if clock.time(at: now) == nil { expiry.timeIsUnknown() }
         if isNew || clock.isCorrectionDue(at: now), let electorate {
             clock.note(wallClock: timing.stamp, of: group.identity.node, at: now)
             clock.correct(by: electorate, at: now)
         }
         guard let time = clock.time(at: now), let asksAt = expiry.asksAt(besideClients: hasClients), asksAt <= time else { return }
+        table.findExpired(at: time, anew: expiry.isAnew)
         expiry.asks()
-        table.findExpired(at: time, anew: isNew)
     }
 
     /// Somebody has asked for something just now.
@@ -40,10 +41,12 @@ extension Replica {
 
     /// When a key expires, if this replica leads.
     var expiryDeadline: Instant {
-        guard status.leads != nil, expiry.ballot == status.leads, let asksAt = expiry.asksAt(besideClients: hasClients), asksAt > 0 else {
+        guard status.leads != nil, expiry.ballot == status.leads, let asksAt = expiry.asksAt(besideClients: hasClients) else {
             return .distantFuture
         }
-        return clock.instant(of: asksAt)
+        // After a pause the time has to be found again, and a quiescent group has no other turn for that.
+        if groupTime == nil { return clock.correctionDueAt }
+        return asksAt > 0 ? clock.instant(of: asksAt) : .distantFuture
     }
 
     func heard(_ report: TableExpiry) {

@@ -39,6 +39,9 @@ struct SeedTests {
         #expect(statistics.faults["refused for a stale map", default: 0] > 0)
     }
 
+    /// In this run a leader's wall clock jumps while its table looks for expired keys.
+    @Test func keysExpireAfterALeaderHasForgottenTheTime() { expectKept(SimulationOptions(seed: 273_039_108_916, profile: .lan)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")
