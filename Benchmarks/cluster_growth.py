@@ -132,24 +132,21 @@ class Load:
                 self.written_at[key] = now
 
     def application(self):
-        """Moves money within one family. It never reconnects, and repeats only what WATCH has stopped."""
+        """Moves money within one family. It never reconnects, and repeats nothing."""
         one, other = "a85:one", "a85:other"
         try:
             ask, listener = (Resp(self.cluster.clients["dc2"], 15) for _ in range(2))
             script = ask("SCRIPT", "LOAD", "return {redis.call('DECR', KEYS[1]), redis.call('INCR', KEYS[2])}")
             listener("SUBSCRIBE", "news")
+            ask("WATCH", one)
             while self.is_running:
                 moved = 2 * self.rounds
-                for words in (("WATCH", one), ("MULTI",), ("DECR", one), ("INCR", other)):
+                for words in (("MULTI",), ("DECR", one), ("INCR", other)):
                     ask(*words)
-                done = ask("EXEC")
-                # A key that moves to another shard counts as changed, once.
-                if not done and not self.errors["WATCH"]:
-                    self.errors["WATCH"] += 1
-                    continue
-                answers = [done, ask("EVALSHA", script, 2, one, other)]
+                answers = [ask("EXEC"), ask("EVALSHA", script, 2, one, other)]
                 if answers != [[-moved - 1, moved + 1], [-moved - 2, moved + 2]]:
                     raise RespError(f"{answers} after {moved} transfers")
+                ask("WATCH", one)
                 ask("PUBLISH", "news", moved)
                 if int(listener.read()[2]) != moved:
                     raise RespError("a message is missing")

@@ -49,7 +49,7 @@ package enum Query: Hashable, Sendable {
     case collection(CollectionCommand)
     /// The rows of keys, as scripts need them: of each the value, the kind of collection (0 for a string), and when it expires (0 for never).
     case rows(keys: [[UInt8]])
-    /// The same for keys that another shard gets, whoever serves them.
+    /// The answers to `rows` and `modifiedSlots` for keys that another shard gets, whoever serves them.
     case movingRows(keys: [[UInt8]])
     /// The transfers of the shard's keys, each in its byte form.
     case transfers

@@ -18,7 +18,9 @@ extension StateMachine {
             for key in keys where try rows.state(of: key) != nil { count += 1 }
             return .integer(count)
         case .collection(let command): return try answer(command, from: rows, at: time)
-        case .rows(let keys), .movingRows(let keys):
+        case .movingRows(let keys):
+            return .items(try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerKnown($0, from: rows, at: time) })
+        case .rows(let keys):
             return .items(
                 try keys.map { key in
                     let state = try rows.state(of: key)

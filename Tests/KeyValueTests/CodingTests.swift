@@ -45,6 +45,7 @@ import Testing
                 attempt: 1,
                 [
                     .string(key: [], value: bytes("a"), expiresAt: nil), .string(key: bytes("a"), value: [], expiresAt: .max),
+                    .string(key: [], value: [], expiresAt: 1, modifiedSlot: 300),
                     .elements(key: bytes("a"), [.init(place: [1], value: nil), .init(place: [2], value: [])]), .removed(key: bytes("a")),
                 ])),
         .transfer(.open(attempt: 1, time: 2, slotsBefore: .max)), .deleteDatabase(.first),

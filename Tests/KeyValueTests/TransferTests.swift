@@ -99,7 +99,7 @@ import Testing
     }
 
     /// The shards count their slots apart, and both may have written the key in the same one.
-    @Test mutating func aWatchedKeyThatHasMovedCountsAsChanged() throws {
+    @Test mutating func aWatchedKeyThatMovesWithoutItsSlotCountsAsChanged() throws {
         let key = bytes("m1")
         guard case .integers(let slots) = try source.table.answer(.modifiedSlots(keys: [key])) else { return }
         let attempt = try begin()

@@ -60,6 +60,28 @@ struct KeySenderTests {
         #expect(try move.target.elements(of: Self.key).count == 40)
     }
 
+    @Test(arguments: [false, true]) func aWatchedKeyCountsAsChangedOnlyIfItWasWritten(isCollection: Bool) throws {
+        func write(_ number: Int) -> Mutation {
+            let items = (0..<40).map { Array("\(number) \($0)".utf8) }
+            return isCollection
+                ? .collection(CollectionCommand(.setAdd, [Self.key], items: items))
+                : .set(key: Self.key, value: items[0], condition: .always, returnsPrevious: false)
+        }
+        let (move, watch) = (try Move(), Query.modifiedSlots(keys: [Self.key]))
+        var seen: [Outcome] = []
+        for number in 0..<30 {
+            try move.source.run(write(number))
+            seen.append(try move.source.table.answer(watch))
+        }
+        move.sender.start()
+        #expect(move.run { move.sender.stage == .finished })
+        #expect(try move.target.table.answer(watch) == seen.last)
+        for number in 30..<60 {
+            try move.target.run(write(number))
+            #expect(try !seen.contains(move.target.table.answer(watch)))
+        }
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()

@@ -124,7 +124,14 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     /// The slot by which `WATCH` knows the last change of a key, so that no two changes have the same, though the key's shards count their slots apart.
-    func modifiedSlot(_ state: KeyState?) -> UInt64 { state.map { $0.modifiedSlot &+ (incoming?.slotsBefore ?? 0) } ?? 0 }
+    /// A row that has moved keeps what its former shard said, as a negative number.
+    func modifiedSlot(_ state: KeyState?) -> UInt64 {
+        guard let slot = state?.modifiedSlot else { return 0 }
+        return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ (incoming?.slotsBefore ?? 0)
+    }
+
+    /// What the row of a key gets that has moved here. Without a slot of its former shard it counts as changed.
+    static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
 }
 
 extension Mutation {

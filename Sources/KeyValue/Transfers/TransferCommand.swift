@@ -20,11 +20,11 @@ package enum TransferCommand: Hashable, Sendable {
     case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64)
 }
 
-/// A part of a key that moves.
+/// A part of a key that moves. `modifiedSlot` is what `WATCH` knows the key by in its former shard.
 package enum TransferredRow: Hashable, Sendable {
-    case string(key: [UInt8], value: [UInt8], expiresAt: UInt64?)
+    case string(key: [UInt8], value: [UInt8], expiresAt: UInt64?, modifiedSlot: UInt64? = nil)
     /// The key's row alone. `isNew`: the receiver has no such collection yet, and drops whatever the key has there.
-    case collection(key: [UInt8], Collection, expiresAt: UInt64?, isNew: Bool)
+    case collection(key: [UInt8], Collection, expiresAt: UInt64?, isNew: Bool, modifiedSlot: UInt64? = nil)
     /// Elements of a collection that the receiver has. An element without a value is gone.
     case elements(key: [UInt8], [ChangedElement])
     case removed(key: [UInt8])
@@ -41,8 +41,8 @@ package enum TransferredRow: Hashable, Sendable {
 
     package var byteCount: Int {
         switch self {
-        case .string(let key, let value, _): key.count + value.count + 16
-        case .collection(let key, _, _, _): key.count + 100
+        case .string(let key, let value, _, _): key.count + value.count + 24
+        case .collection(let key, _, _, _, _): key.count + 100
         case .elements(let key, let changes): changes.reduce(key.count + 8) { $0 + $1.place.count + ($1.value?.count ?? 0) + 6 }
         case .removed(let key): key.count + 4
         }
@@ -117,9 +117,11 @@ extension StateMachine {
     private static func put(_ part: TransferredRow, slot: UInt64, on rows: inout some Rows) throws -> Bool {
         switch part {
         case .removed(let key): _ = try rows.remove(key)
-        case .string(let key, let value, let expiresAt):
+        case .string(let key, let value, let expiresAt, let former):
+            let slot = KeyTransfers.storedSlot(former: former, own: slot)
             try rows.put(key, value, expiry: expiresAt.map { .at($0) } ?? .never, slot: slot)
-        case .collection(let key, let source, let expiresAt, let isNew):
+        case .collection(let key, let source, let expiresAt, let isNew, let former):
+            let slot = KeyTransfers.storedSlot(former: former, own: slot)
             if isNew { _ = try rows.remove(key) }
             guard var collection = isNew ? Collection(kind: source.kind, id: rows.nextCollection) : try existing(key, rows) else {
                 return false
@@ -138,7 +140,8 @@ extension StateMachine {
                     try rows.removeElement(at: change.place, of: collection.id)
                 }
             }
-            try rows.put(key, collection, expiry: .unchanged, slot: slot)
+            // If the elements have changed in the former shard, so has the key's row, which comes again.
+            try rows.put(key, collection, expiry: .unchanged, slot: try rows.state(of: key)?.modifiedSlot ?? slot)
         }
         return true
     }
@@ -208,17 +211,24 @@ extension KeyBounds {
 }
 
 /// The byte form: 1 string, 2 collection, 3 new collection, 4 elements or 5 removed u8; the key; then a value and when it expires u64 (0 for never); or
-/// the collection's kind u8, bytes and expiry; or a count of elements, each with its place and its optional value.
+/// the collection's kind u8, bytes and expiry; or a count of elements, each with its place and its optional value. If the first byte has bit 7 set,
+/// the modified slot follows it as a varint.
 extension TransferredRow {
+    private static let hasSlot: UInt8 = 0x80
+
     fileprivate func write(to writer: inout ByteWriter) {
+        func write(form: UInt8, _ modifiedSlot: UInt64?) {
+            writer.write(modifiedSlot == nil ? form : form | Self.hasSlot)
+            if let modifiedSlot { writer.writeVarint(modifiedSlot) }
+        }
         switch self {
-        case .string(let key, let value, let expiresAt):
-            writer.write(1 as UInt8)
+        case .string(let key, let value, let expiresAt, let modifiedSlot):
+            write(form: 1, modifiedSlot)
             writer.write(counted: key)
             writer.write(counted: value)
             writer.write(expiresAt ?? 0)
-        case .collection(let key, let collection, let expiresAt, let isNew):
-            writer.write(isNew ? 3 : 2 as UInt8)
+        case .collection(let key, let collection, let expiresAt, let isNew, let modifiedSlot):
+            write(form: isNew ? 3 : 2, modifiedSlot)
             writer.write(counted: key)
             writer.write(collection.kind.rawValue)
             writer.write(counted: collection.bytes)
@@ -238,26 +248,28 @@ extension TransferredRow {
     }
 
     fileprivate init(from reader: inout ByteReader) throws(CodingError) {
-        let form = try reader.read(UInt8.self)
+        let first = try reader.read(UInt8.self)
+        let form = first & ~Self.hasSlot
+        let modifiedSlot = form == first ? nil : try reader.readVarint()
         let key = try reader.readCounted()
         func expiry(_ reader: inout ByteReader) throws(CodingError) -> UInt64? {
             let instant = try reader.read(UInt64.self)
             return instant == 0 ? nil : instant
         }
         switch form {
-        case 1: self = .string(key: key, value: try reader.readCounted(), expiresAt: try expiry(&reader))
+        case 1: self = .string(key: key, value: try reader.readCounted(), expiresAt: try expiry(&reader), modifiedSlot: modifiedSlot)
         case 2, 3:
             guard let kind = Collection.Kind(rawValue: try reader.read()),
                 let collection = Collection(kind: kind, bytes: try reader.readCounted())
             else { throw .malformed("a collection") }
-            self = .collection(key: key, collection, expiresAt: try expiry(&reader), isNew: form == 3)
-        case 4:
+            self = .collection(key: key, collection, expiresAt: try expiry(&reader), isNew: form == 3, modifiedSlot: modifiedSlot)
+        case 4 where modifiedSlot == nil:
             var changes: [ChangedElement] = []
             for _ in 0..<(try reader.readCount()) {
                 changes.append(ChangedElement(place: try reader.readCounted(), value: try reader.readOptional()))
             }
             self = .elements(key: key, changes)
-        case 5: self = .removed(key: key)
+        case 5 where modifiedSlot == nil: self = .removed(key: key)
         default: throw .malformed("a row that moves")
         }
     }

@@ -36,6 +36,8 @@ package final class KeySender {
         var changed = UniqueQueue<[UInt8]>()
     }
 
+    private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
+
     /// One write of the receiver takes so many bytes, or a single larger part.
     private static let bytesAtOnce = 256 << 10
     private static let keysAtOnceMax = 512
@@ -273,21 +275,22 @@ package final class KeySender {
         let names = queue.removeFirst(atMost: keysAtOnce)
         unreadCount = max(0, unreadCount - names.count)
         read(.movingRows(keys: names)) { [self] outcome in
-            guard case .items(let items) = outcome, items.count == names.count else { return beginAgainLater() }
+            guard case .items(let answers) = outcome, case .items(let items) = answers.first, case .integers(let slots) = answers.last,
+                items.count == names.count, slots.count == names.count
+            else { return beginAgainLater() }
             let rows = items.map(FoundRow.init)
             forgetFormerCollections(names, rows)
-            var new: [(key: [UInt8], row: FoundRow, collection: Collection)] = []
+            var new: [NewCollection] = []
             var byteCount = 0
-            for (key, row) in zip(names, rows) {
+            for (key, (row, number)) in zip(names, zip(rows, slots)) {
+                let slot = number.map { UInt64(clamping: $0) }
                 switch row?.content {
                 case nil: outbox.append(.removed(key: key))
-                case .string(let value): outbox.append(.string(key: key, value: value, expiresAt: row?.expiresAt))
+                case .string(let value): outbox.append(.string(key: key, value: value, expiresAt: row?.expiresAt, modifiedSlot: slot))
                 case .collection(let collection):
-                    if collections[collection.id]?.key == key {
-                        outbox.append(.collection(key: key, collection, expiresAt: row?.expiresAt, isNew: false))
-                    } else if let row {
-                        new.append((key, row, collection))
-                    }
+                    let isNew = collections[collection.id]?.key != key
+                    let part = TransferredRow.collection(key: key, collection, expiresAt: row?.expiresAt, isNew: isNew, modifiedSlot: slot)
+                    if isNew { new.append((key, part, collection)) } else { outbox.append(part) }
                 }
                 byteCount += (outbox.last?.byteCount ?? 0)
             }
@@ -309,13 +312,11 @@ package final class KeySender {
     private static let allPlaces = ElementRange(from: [0], to: [255])
 
     /// Small collections are copied whole. Others go on from where their first elements end.
-    private func readCollections(
-        _ new: [(key: [UInt8], row: FoundRow, collection: Collection)], _ byteCount: Int, _ keyCount: Int
-    ) {
+    private func readCollections(_ new: [NewCollection], _ byteCount: Int, _ keyCount: Int) {
         readElements(new.map { ($0.collection.id, Self.allPlaces, elementsAtOnce) }) { [self] found in
             var byteCount = byteCount
             for ((key, row, collection), elements) in zip(new, found) {
-                outbox.append(.collection(key: key, collection, expiresAt: row.expiresAt, isNew: true))
+                outbox.append(row)
                 byteCount += append(elements.map { .init(place: $0.place, value: $0.value) }, of: key)
                 if elements.count == elementsAtOnce, let last = elements.last {
                     collections[collection.id] = CopiedCollection(key: key, next: last.place + [0])
