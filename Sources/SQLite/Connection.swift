@@ -75,6 +75,9 @@ package struct Connection: ~Copyable {
     /// Frees the cached pages that nothing uses at the moment.
     package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
 
+    /// Pages beyond the limit are freed at once.
+    package borrowing func limitCache(byteCount: Int) throws(SQLiteError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }
+
     /// The write-ahead log and its index stay when this connection closes, even if it is the last one.
     package borrowing func keepLogAtClosing() throws(SQLiteError) {
         try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1))

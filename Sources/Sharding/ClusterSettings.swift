@@ -27,6 +27,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var snapshotsMax = 2
     /// Kept free on the disk of each node: with less, writes that need room are refused.
     package var diskReserveBytes = 64 << 20
+    /// What the caches of all tables of a node share.
+    package var cacheBytes = 256 << 20
 
     package init() {}
 }

@@ -11,7 +11,8 @@ package struct StorageLimits: Hashable, Sendable {
     /// bytes of entries or of the values that they have changed. As much again may gather while the batch is being written.
     package var unwrittenEntriesMax = 65_536
     package var unwrittenBytesMax = 32 << 20
-    /// Rows that were used lately stay in memory, up to this many bytes. So do as many bytes of the elements that were written lately.
+    /// Rows that were used lately stay in memory, up to this many bytes. So do as many bytes of the elements that were written lately. The
+    /// table's share of a `CacheBudget` takes its place.
     package var cachedBytesMax = 64 << 20
     /// Recovery reads at most this many bytes and rows of the log at a time and applies them again. A start leaves the last such piece to the
     /// replica, which already serves.

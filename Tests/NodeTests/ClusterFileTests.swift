@@ -115,7 +115,7 @@ import Testing
         let settings = """
             reads: quorum
             transport: tcp
-            limits: { key-bytes: 100, value-bytes: 2KiB, log-slots: 5000, log-bytes: 1GiB, snapshots: 3, disk-reserve: 128MiB }
+            limits: { key-bytes: 100, value-bytes: 2KiB, log-slots: 5000, log-bytes: 1GiB, snapshots: 3, disk-reserve: 128MiB, cache-bytes: 2GiB }
             request-timeout: 300ms
             staleness: 2m
             """
@@ -128,6 +128,7 @@ import Testing
         #expect(cluster.settings.logBytesMax == 1 << 30)
         #expect(cluster.settings.snapshotsMax == 3)
         #expect(cluster.settings.diskReserveBytes == 128 << 20)
+        #expect(cluster.settings.cacheBytes == 2 << 30)
         #expect(cluster.settings.requestTimeout == .milliseconds(300))
         #expect(cluster.settings.stalenessMax == .milliseconds(120_000))
     }
@@ -211,7 +212,7 @@ import Testing
         ),
         (
             "shards:", "limits: { keys: 4 }\nshards:",
-            "cluster.yaml:6: limits.keys: is not known here: the fields are key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve"
+            "cluster.yaml:6: limits.keys: is not known here: the fields are key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes"
         ),
     ])
     func aMistakeGivesOneClearLine(replaced: String, by replacement: String, line: String) throws {

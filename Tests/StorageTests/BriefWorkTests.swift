@@ -10,11 +10,17 @@ import Testing
     /// A thread that works only when it is told to.
     private final class HeldExecutor: StorageExecutor {
         private let waiting = Mutex<[@Sendable () -> Void]>([])
+        private let delayed = Mutex<[@Sendable () -> Void]>([])
 
         func enqueue(_ work: @escaping @Sendable () -> Void) { waiting.withLock { $0.append(work) } }
-        func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {}
+        func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) { delayed.withLock { $0.append(work) } }
         func runIfIdle(_ work: () -> Bool) -> Bool { waiting.withLock { $0.isEmpty } && work() }
         func run() { while let work = waiting.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) { work() } }
+
+        func runDelayed() {
+            for work in delayed.withLock({ exchange(&$0, with: []) }) { work() }
+            run()
+        }
     }
 
     private let replicas = Replicas()
@@ -22,7 +28,7 @@ import Testing
     private let thread = HeldExecutor()
 
     /// The file has `key2` to `key100`, and memory has no key.
-    private func open(_ change: (inout StorageLimits) -> Void = { _ in }) throws -> TableStore {
+    private func open(budget: CacheBudget? = nil, _ change: (inout StorageLimits) -> Void = { _ in }) throws -> TableStore {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 100), chosenUpTo: Slot(100)))
         first.table.apply(log(through: 100))
@@ -32,7 +38,7 @@ import Testing
         let other = replicas.executor
         let replica = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner).open(
             ledgerExecutor: other, tableExecutor: thread, writerExecutor: other, snapshotExecutor: other, handlers: recorder.handlers,
-            medium: .operatingSystem(limits: limits), random: { 1 })
+            medium: .operatingSystem(limits: limits, cacheBudget: budget), random: { 1 })
         thread.run()
         return replica.table
     }
@@ -66,6 +72,23 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "100")
         thread.run()
         #expect(isReadAtOnce("key2", "at 103", from: table))
+    }
+
+    /// Whether memory holds all keys after they have been read.
+    private func holdsAll(_ table: TableStore) -> Bool {
+        thread.runDelayed()
+        let counts = (0..<3).map { _ in (2...100).count { isReadAtOnce("key\($0)", "value\($0)", from: table) } }
+        return counts.last == 99
+    }
+
+    @Test(arguments: [true, false]) func tablesThatAreInUseShareTheCache(otherCloses: Bool) throws {
+        let (budget, neighbour) = (CacheBudget(byteCount: 4 * 25_000), Self())
+        let (table, other) = (try open(budget: budget), try neighbour.open(budget: budget))
+        #expect(holdsAll(table))
+        #expect(!neighbour.holdsAll(other))
+        #expect(!holdsAll(table))
+        if otherCloses { other.close() } else { for _ in 0..<125 { neighbour.thread.runDelayed() } }
+        #expect(holdsAll(table))
     }
 
     @Test func aFullCacheKeepsTheKeyThatIsUsed() throws {

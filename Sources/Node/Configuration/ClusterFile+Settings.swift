@@ -11,6 +11,7 @@ extension ClusterFile {
     private static let logBytesLimit = (16 << 20)...(1 << 40)
     private static let snapshotsLimit = 1...100
     private static let diskReserveLimit = (1 << 20)...(1 << 40)
+    private static let cacheBytesLimit = (16 << 20)...(1 << 40)
     private static let timeoutLimit = TimeSpan.milliseconds(10)...TimeSpan.milliseconds(600_000)
 
     /// Those of Redis's `notify-keyspace-events`.
@@ -36,6 +37,7 @@ extension ClusterFile {
             if let bytes = try limits.size("log-bytes", within: logBytesLimit) { settings.logBytesMax = bytes }
             if let count = try limits.number("snapshots", within: snapshotsLimit) { settings.snapshotsMax = count }
             if let bytes = try limits.size("disk-reserve", within: diskReserveLimit) { settings.diskReserveBytes = bytes }
+            if let bytes = try limits.size("cache-bytes", within: cacheBytesLimit) { settings.cacheBytes = bytes }
             try limits.refuseOthers()
         }
         return settings

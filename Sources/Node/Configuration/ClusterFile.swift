@@ -18,7 +18,7 @@ import Yams
 /// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum`, `transport: udp|tcp`,
 /// `request-timeout: 5s`, `staleness: 5s`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
-/// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve }`.
+/// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
 /// An unknown field is refused, since it would be a typing error that silently does nothing.
 package enum ClusterFile {
     /// Reads and checks the file at `path`.

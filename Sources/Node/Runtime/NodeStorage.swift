@@ -37,6 +37,7 @@ final class NodeStorage: Sendable {
     /// When this process got the lock. Any earlier process that held the lock had ended by then.
     let lockedAt: Instant
     private let threads: StorageThreads
+    private let cacheBudget: CacheBudget
     private let replicas: Mutex<[Int: Replica]>
     /// Replicas are added and removed one after the other.
     private let changes = DispatchQueue(label: "decree.replicas")
@@ -51,6 +52,7 @@ final class NodeStorage: Sendable {
         self.node = node
         self.mailboxes = mailboxes
         self.log = log
+        cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes)
         do throws(StorageError) {
             lock = try NodeLock(directory: directory)
             lockedAt = BootClock.now
@@ -58,7 +60,7 @@ final class NodeStorage: Sendable {
             try Self.checkFits(directory, groups.cluster)
             try StorageMedium.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
-            replicas = Mutex(try Self.openAll(directory, groups, node, threads, mailboxes, log))
+            replicas = Mutex(try Self.openAll(directory, groups, node, threads, cacheBudget, mailboxes, log))
         } catch {
             throw ExitFailure(error)
         }
@@ -67,13 +69,12 @@ final class NodeStorage: Sendable {
     /// Opens the replicas side by side. A node has those that the cluster file gives it, and those that it had before.
     private static func openAll(
         _ directory: String, _ groups: NodeGroups, _ node: NodeDescription, _ threads: StorageThreads,
-        _ mailboxes: [StorageMailbox],
-        _ log: Logger
+        _ cacheBudget: CacheBudget, _ mailboxes: [StorageMailbox], _ log: Logger
     ) throws(StorageError) -> [Int: Replica] {
         let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         let queues = ordinals.map { _ in threads.makeQueues() }
         let opened = threads.forEachLedger(queues) { (place) throws(StorageError) in
-            try open(ordinals[place], directory, groups, node, queues[place], mailboxes, log)
+            try open(ordinals[place], directory, groups, node, queues[place], cacheBudget, mailboxes, log)
         }
         do throws(StorageError) {
             var replicas: [Int: Replica] = [:]
@@ -100,7 +101,7 @@ final class NodeStorage: Sendable {
 
     private static func open(
         _ ordinal: Int, _ directory: String, _ groups: NodeGroups, _ node: NodeDescription, _ queues: StorageThreads.Queues,
-        _ mailboxes: [StorageMailbox], _ log: Logger, isWitness: Bool? = nil
+        _ cacheBudget: CacheBudget, _ mailboxes: [StorageMailbox], _ log: Logger, isWitness: Bool? = nil
     ) throws(StorageError) -> Replica {
         let (cluster, shard, mailbox) = (groups.cluster, groups.all[ordinal], mailboxes[groups.owners[ordinal]])
         let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
@@ -112,7 +113,7 @@ final class NodeStorage: Sendable {
         let files = try replica.open(
             ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
             snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailbox, log), nodeNames: nodeNames,
-            medium: .operatingSystem(limits: limits),
+            medium: .operatingSystem(limits: limits, cacheBudget: cacheBudget),
             random: { UInt64.random(in: .min ... .max) })
         return Replica(shard: shard, files: files, queues: queues)
     }
@@ -136,7 +137,8 @@ final class NodeStorage: Sendable {
             completion(
                 Result { () throws(StorageError) in
                     do throws(StorageError) {
-                        let replica = try Self.open(ordinal, directory, groups, node, queues, mailboxes, log, isWitness: isWitness)
+                        let replica = try Self.open(
+                            ordinal, directory, groups, node, queues, cacheBudget, mailboxes, log, isWitness: isWitness)
                         replicas.withLock { $0[ordinal] = replica }
                         return replica.files
                     } catch {

@@ -53,11 +53,12 @@ final class NodeLife {
         }
         let files = SimulatedFiles(process: vfs.process)
         try files.makeDirectory("/node")
+        let cacheBudget = simulation.limits.cacheBytes.map(CacheBudget.init)
         for ordinal in simulation.cluster.shards.indices {
             let shard = ShardLife(life: self, ordinal: ordinal)
             shards.append(shard)
             try shard.open(
-                StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage),
+                StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: cacheBudget),
                 reports.handlers(shard: ordinal))
         }
         let map = simulation.map(at: node.id)

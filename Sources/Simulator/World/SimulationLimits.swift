@@ -9,6 +9,8 @@ struct SimulationLimits {
     var storage = StorageLimits()
     /// Whether event loops do a table's brief work themselves. Without it, every answer of a table takes its time.
     var runsBriefWork = false
+    /// What the caches of a node's tables share. With the largest value all tables are small, and soon give their shares up.
+    var cacheBytes: Int?
 
     var checkpointFrames: Int {
         get { storage.ledgerCheckpointFrames }
@@ -43,6 +45,7 @@ struct SimulationLimits {
         // Five nodes that keep short sessions alive over long distances would never all be at rest at the end.
         shard.sessionTimeToLive = random.pick([600, 600, 20, isWide ? 20 : 6].map { TimeSpan.milliseconds($0 * 1000) })
         drawLog(&random)
+        if seed >= 10_000, !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
     }
 
     /// In most seeds the log is compacted soon enough that a node which was away needs a snapshot.

@@ -15,7 +15,7 @@ enum DatabaseKind {
     /// The ledger is synced at each commit. The table is synced at its checkpoints, since the ledger can make it again.
     private var synchronous: String { self == .ledger ? "FULL" : "NORMAL" }
 
-    private var cacheKiB: Int { self == .ledger ? 4096 : 65_536 }
+    var cacheBytes: Int { self == .ledger ? 4 << 20 : 64 << 20 }
 
     /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the write-ahead log. The ledger's checkpoints are small, since a
     /// shard's writes wait for its thread.
@@ -32,7 +32,7 @@ enum DatabaseKind {
         PRAGMA synchronous = \(synchronous);
         PRAGMA journal_size_limit = \(checkpointFrames * Self.pageBytes * 2);
         PRAGMA secure_delete = OFF;
-        PRAGMA cache_size = -\(cacheKiB);
+        PRAGMA cache_size = -\(cacheBytes >> 10);
         PRAGMA mmap_size = 0;
         PRAGMA temp_store = MEMORY;
         """

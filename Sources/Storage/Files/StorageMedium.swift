@@ -8,16 +8,22 @@ package struct StorageMedium: Sendable {
     let pacedVFS: String?
     package let fileSystem: any StorageFileSystem
     package let limits: StorageLimits
+    /// Without it each table keeps to `limits.cachedBytesMax` alone.
+    let cacheBudget: CacheBudget?
 
-    package init(vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits()) {
+    package init(
+        vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),
+        cacheBudget: CacheBudget? = nil
+    ) {
         self.vfs = vfs
         self.pacedVFS = pacedVFS ?? vfs
         self.fileSystem = fileSystem
         self.limits = limits
+        self.cacheBudget = cacheBudget
     }
 
-    package static func operatingSystem(limits: StorageLimits = StorageLimits()) -> StorageMedium {
-        StorageMedium(vfs: nil, pacedVFS: PacedFiles.registeredName, fileSystem: FileSystem(), limits: limits)
+    package static func operatingSystem(limits: StorageLimits = StorageLimits(), cacheBudget: CacheBudget? = nil) -> StorageMedium {
+        StorageMedium(vfs: nil, pacedVFS: PacedFiles.registeredName, fileSystem: FileSystem(), limits: limits, cacheBudget: cacheBudget)
     }
 }
 

@@ -39,7 +39,6 @@ struct AppliedTable: ~Copyable {
     private var state: TableState
     private var machine: StateMachine
     private var rows: OverlaidRows
-    private let limits: StorageLimits
     /// A hash of the whole table is due at each slot that this divides.
     let hashEvery: UInt64
     private var recentHashes: [TableHash] = []
@@ -85,12 +84,17 @@ struct AppliedTable: ~Copyable {
     /// Ends the look-ups of a start.
     func unmap() throws(StorageError) { try stored(path) { () throws(SQLiteError) in try rows.unmap() } }
 
+    mutating func fitCaches(byteCount: Int, isIdle: Bool) throws(StorageError) {
+        try stored(path) { () throws(SQLiteError) in try rows.fitCaches(byteCount: byteCount) }
+        // The last batch stays in memory until the next one is taken, though the file has it.
+        if isIdle, !isDirty, !isBatchUnderWay, !isPaused { _ = rows.takeBatch() }
+    }
+
     /// `written` is the state of the file, unless a snapshot has replaced the table since.
     func closeReader(at written: TableState) { if written.generation == state.generation { rows.stored.close(at: written) } }
 
     private init(path: String, _ memory: Memory, over stored: StoredRows, limits: StorageLimits, hashEvery: UInt64) {
         self.path = path
-        self.limits = limits
         self.hashEvery = hashEvery
         state = memory.state
         schedule = BatchSchedule(
@@ -311,7 +315,7 @@ struct AppliedTable: ~Copyable {
         let transfers = machine.transfers == writtenTransfers ? nil : machine.transfers.all
         writtenTransfers = machine.transfers
         return TableBatch(
-            rows: rows.takeBatch(cachedBytesMax: limits.cachedBytesMax), sessions: machine.takeSessionChanges(), libraries: libraries,
+            rows: rows.takeBatch(), sessions: machine.takeSessionChanges(), libraries: libraries,
             transfers: transfers, state: state)
     }
 

@@ -50,6 +50,12 @@ struct OverlaidRows: Rows {
 
     func unmap() throws(SQLiteError) { try stored.unmap() }
 
+    func fitCaches(byteCount: Int) throws(SQLiteError) {
+        cache.fit(bytesMax: byteCount)
+        // Each batch empties the reader's cache, so more would seldom be filled.
+        try stored.fitCache(byteCount: byteCount / 4)
+    }
+
     var count: UInt64 { memory.count }
     var others: OtherDatabases { memory.others }
     var largestID: UInt64 { memory.largestID }
@@ -81,7 +87,7 @@ struct OverlaidRows: Rows {
     }
 
     /// Returns what has changed since the last batch. By now that one has been written, or it is dropped with the table.
-    mutating func takeBatch(cachedBytesMax: Int) -> RowChanges {
+    mutating func takeBatch() -> RowChanges {
         let batch = memory.changes
         memory.changes = RowChanges(after: memory.largestID)
         forgetRemovedElements()
@@ -90,7 +96,7 @@ struct OverlaidRows: Rows {
         var byteCount = 0
         let kept = memory.batches.prefix {
             byteCount += $0.valueBytes
-            return byteCount <= cachedBytesMax
+            return byteCount <= cache.bytesMax
         }
         memory.batches = Array(memory.batches.prefix(min(max(kept.count, 1), Self.batchesMax)))
         memory.hidesFile = batch.isAnew

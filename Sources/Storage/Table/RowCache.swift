@@ -11,7 +11,7 @@ final class RowCache {
     private var entries = KeyMap<Entry>()
     private var hand = 0
     private var byteCount = 0
-    private let bytesMax: Int
+    private(set) var bytesMax: Int
 
     /// What the map and the allocator take for each key.
     private static let entryBytes = 192
@@ -34,6 +34,13 @@ final class RowCache {
             _ = entries.update(Entry(row: row), for: key)
             byteCount += Self.entryBytes + key.bytes.count
         }
+        while byteCount > bytesMax { moveHand() }
+    }
+
+    func fit(bytesMax: Int) {
+        self.bytesMax = bytesMax
+        // The map itself never shrinks.
+        if byteCount / 16 > bytesMax { removeAll() }
         while byteCount > bytesMax { moveHand() }
     }
 

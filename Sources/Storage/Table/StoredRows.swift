@@ -24,6 +24,7 @@ final class StoredRows {
     /// if somebody truncates a mapped file.
     private var isMapped: Bool
     private var reader: RowReader?
+    private var cacheBytes = 16 << 20
     /// The state of the file when it was last closed.
     private var closedAt: TableState?
     /// Between `beginReading` and `endReading`.
@@ -44,6 +45,12 @@ final class StoredRows {
         try reader?.unmap()
     }
 
+    func fitCache(byteCount: Int) throws(SQLiteError) {
+        guard byteCount != cacheBytes else { return }
+        cacheBytes = byteCount
+        try reader?.connection.limitCache(byteCount: byteCount)
+    }
+
     /// Until the next look-up.
     func close(at state: TableState) { (reader, closedAt) = (nil, state) }
 
@@ -58,7 +65,7 @@ final class StoredRows {
 
     private func opened() throws(SQLiteError) -> RowReader {
         if let reader, hasBegun || !isReading { return reader }
-        let reader = if let reader { reader } else { try RowReader(path: path, isMapped: isMapped, vfs: vfs) }
+        let reader = if let reader { reader } else { try RowReader(path: path, isMapped: isMapped, cacheBytes: cacheBytes, vfs: vfs) }
         if let state = closedAt.take() { try reader.check(isAtLeast: state) }
         self.reader = reader
         if isReading {
@@ -95,7 +102,7 @@ final class StoredRows {
 
 /// The connection of `StoredRows`, with its statements.
 private final class RowReader {
-    private let connection: Connection
+    let connection: Connection
     let begin: Statement
     let end: Statement
     private let selectRow: Statement
@@ -108,10 +115,10 @@ private final class RowReader {
     private let selectElements: Statement
     private let selectElementsReversed: Statement
 
-    init(path: String, isMapped: Bool, vfs: String?) throws(SQLiteError) {
+    init(path: String, isMapped: Bool, cacheBytes: Int, vfs: String?) throws(SQLiteError) {
         connection = try Connection(
             path: path, access: .readOnly, busyTimeout: Int32(Database.busyReadingMilliseconds), vfs: vfs)
-        try connection.execute("PRAGMA cache_size = -16384")
+        try connection.limitCache(byteCount: cacheBytes)
         if isMapped { try connection.execute("PRAGMA mmap_size = \(Self.mappedBytesMax)") }
         begin = try connection.prepare("BEGIN")
         end = try connection.prepare("COMMIT")

@@ -32,6 +32,7 @@ struct TableFile: ~Copyable {
     /// The file may have elements of collections that were deleted.
     var hasRemovedCollections = true
     private var watch: FileWatch
+    private var cacheBytes = DatabaseKind.table.cacheBytes
 
     /// Opens the table, and creates it if there is none. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not what the
     /// ledger's own table has to be; it can be made again then.
@@ -113,6 +114,12 @@ struct TableFile: ~Copyable {
     }
 
     var committedUpTo: Slot { state.appliedUpTo }
+
+    mutating func fitCache(byteCount: Int) throws(StorageError) {
+        guard byteCount != cacheBytes else { return }
+        cacheBytes = byteCount
+        try stored(path) { () throws(SQLiteError) in try connection.limitCache(byteCount: byteCount) }
+    }
 
     /// Throws if somebody has deleted the file or its write-ahead log. Call it outside of any transaction.
     mutating func checkNames() throws(StorageError) { try watch.check(connection) }

@@ -46,6 +46,7 @@ package final class TableStore: TablePort, Sendable {
     }
 
     package func apply(_ entries: [SlottedEntry]) {
+        if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
         guard !entries.isEmpty, !isDoneAtOnce(.apply(entries), count: entries.count) else { return }
         executor.enqueue { [self] in take([.apply(entries)]) }
     }
@@ -55,6 +56,7 @@ package final class TableStore: TablePort, Sendable {
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
+        noteUse()
         guard !queries.isEmpty, !isDoneAtOnce(.read(queries, time), count: queries.count) else { return }
         executor.enqueue { [self] in take([.read(queries, time)]) }
     }
@@ -90,6 +92,7 @@ package final class TableStore: TablePort, Sendable {
     /// Writes what is applied, and closes the file after all earlier work. A write that still waits is dropped without an answer.
     package func close() {
         table.beginClosing()
+        writer.share?.end()
         executor.enqueue { [self] in
             // If a snapshot is about to replace the table, nothing in the table is worth writing.
             let last = table.perform { (table) throws(StorageError) in table.isDirty && !table.isPaused ? table.takeBatch() : nil }

@@ -11,6 +11,7 @@ final class TableWriter: Sendable {
     let handlers: StorageHandlers
     let medium: StorageMedium
     let file: GuardedFile<TableFile>
+    let share: CacheShare?
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
     private let hasClosed: @Sendable (TableState) -> Void
@@ -36,6 +37,7 @@ final class TableWriter: Sendable {
         self.executor = executor
         self.handlers = handlers
         self.medium = medium
+        share = medium.cacheBudget.map(CacheShare.init)
         self.nodeDirectory = nodeDirectory
         spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
@@ -76,7 +78,10 @@ final class TableWriter: Sendable {
     private func writeFirst(_ written: @escaping @Sendable () -> Void) {
         let attempt: Attempt? = file.perform { (file) throws(StorageError) in
             guard let batch = file.waiting.first else { return .nothingWaits }
+            // With a small cache, a batch would write the same pages many times.
+            try fitCache(of: &file, atLeast: DatabaseKind.table.cacheBytes)
             if let obstacle = try file.write(batch) { return .met(obstacle) }
+            try fitCache(of: &file)
             file.waiting.removeFirst()
             return .written
         }
@@ -94,6 +99,10 @@ final class TableWriter: Sendable {
                 writeFirst(written)
             }
         }
+    }
+
+    private func fitCache(of file: inout TableFile, atLeast byteCount: Int = 0) throws(StorageError) {
+        if let share { try file.fitCache(byteCount: max(share.byteCount, byteCount)) }
     }
 
     private func hasMet(_ obstacle: StorageObstacle) {
@@ -159,7 +168,11 @@ final class TableWriter: Sendable {
     private func planScrub(after intervals: Int64 = 1) {
         executor.enqueue(after: .milliseconds(intervals * medium.limits.scrubMilliseconds)) { [weak self] in
             guard let self, !file.isClosing else { return }
-            guard let pause = file.perform({ (file) throws(StorageError) in try file.scrubSomeRows() }) else { return }
+            let pause = file.perform { (file) throws(StorageError) in
+                try fitCache(of: &file)
+                return try file.scrubSomeRows()
+            }
+            guard let pause else { return }
             // The next pass has to open the file again, so it comes later still.
             planScrub(after: pause > 1 && closeIfIdle(passes: medium.limits.idlePassesMax) ? 8 * pause * (1000 + spread) / 1000 : pause)
         }
