@@ -51,7 +51,6 @@ private let n3 = NodeID(rawValue: 3)
         #expect(contents(fixture).prefix(2) == ["a", "b"].map { .command(Array($0.utf8)) }[...])
     }
 
-    /// As a leader it would make commands wait for its table, and would soon have to step down.
     /// While as many of a node's replicas stand as may, the others wait, and try again.
     @Test func whoMayNotStandLeavesTheElectionToOthersForAWhile() throws {
         var fixture = try Fixture()
@@ -63,6 +62,20 @@ private let n3 = NodeID(rawValue: 3)
         #expect(!group.step(.ticked(random: 0), at: due).status.isCandidate)
         #expect(group.deadline > due)
         #expect(group.step(.ticked(random: 0), at: group.deadline).status.isCandidate)
+    }
+
+    @Test func thoseWhoWaitForATurnAskAtDifferentTimes() throws {
+        var fixture = try Fixture()
+        try fixture.elect(n1)
+        try fixture.settle()
+        var (one, other) = (fixture[n2], fixture[n2])
+        let late = fixture.now + .milliseconds(5000)
+        _ = one.step(.ticked(random: 0, mayStand: false), at: late)
+        _ = other.step(.ticked(random: 48, mayStand: false), at: late)
+        let stand = [
+            one.step(.ticked(random: 0), at: late + .milliseconds(400)), other.step(.ticked(random: 0), at: late + .milliseconds(400)),
+        ]
+        #expect(stand.map(\.status.isCandidate) == [false, true])
     }
 
     @Test func aCandidateWaitsForItsOwnSlowDisk() throws {

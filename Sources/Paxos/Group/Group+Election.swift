@@ -28,8 +28,10 @@ extension Group {
         }
         guard let candidacy else {
             guard now >= electionDueAt else { return }
-            // The longer the queue for a turn is, the more rarely its replicas ask.
-            let wait = min((now - leaderContact.at) / 4, settings.electionTimeout * 3)
+            // The longer the queue for a turn is, the more rarely its replicas ask. If all asked at the same moments, turns would lie unused
+            // in between.
+            let longest = min((now - leaderContact.at) / 4, settings.electionTimeout * 3)
+            let wait = longest - longest / 64 * Int64(random % 64)
             if mayStand { askForVotes(now, &output) } else { yieldsUntil = now + wait }
             return
         }
