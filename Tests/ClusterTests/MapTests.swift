@@ -14,6 +14,7 @@ extension ClusterTests {
             try FileManager.default.createDirectory(atPath: cluster.configuration + ".part", withIntermediateDirectories: false)
             cluster.kill([late])
             let next = former.replacing(Self.whole, with: Self.halves)
+            try cluster.apply(next, ["--plan"], says: "new shards wait for dc3")
             try cluster.apply(next, ["--wait", "2"], exits: 69, says: "keeps its former cluster file", "cluster: waits for dc3")
             try cluster.run(
                 ["status", "--endpoint", "\(cluster.nodes[0].client)"], says: ["map: epoch 2", "under way: shards/shard1, shards/cluster"])
@@ -64,7 +65,7 @@ extension ClusterTests {
             var listener = try RESPClient(node.client, seconds: 30)
             var waiter = try RESPClient(node.client, seconds: 30)
             let script = try client.ask(["SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])"]).text ?? ""
-            for words in [["SET", "az", "1"], ["WATCH", "az:lock"], ["MULTI"], ["INCR", "az"]] { _ = try client.ask(words) }
+            for words in [["SET", "az", "1"], ["WATCH", "az:lock", "az"], ["MULTI"], ["INCR", "az"]] { _ = try client.ask(words) }
             var loser = try RESPClient(node.client, seconds: 30)
             for words in [["WATCH", "az"], ["MULTI"], ["SET", "az", "lost"]] { _ = try loser.ask(words) }
             _ = try listener.ask(["SUBSCRIBE", "news"])
@@ -90,6 +91,21 @@ extension ClusterTests {
             cluster.expect(replies == expected, "the clients got \(replies)")
             _ = try loser.ask(["EXEC"])
             cluster.expect(try loser.ask(["GET", "az"]).text == "3", "WATCH has been forgotten")
+        }
+    }
+
+    /// The node makes a new replica meanwhile, which takes some time.
+    @Test(.timeLimit(.minutes(3))) func aNodeThatTheStatusNamesFindsItselfInTheFile() async throws {
+        try await withCluster { cluster in
+            let (node, ports) = (cluster.nodes[0], FreePorts.pick(2))
+            let next = try cluster.startWithMap().replacing(Self.whole, with: Self.halves).replacing(
+                "shards:", with: "  dc4: { datacenter: D, peer: 127.0.0.1:\(ports[0]), client: 127.0.0.1:\(ports[1]) }\nshards:")
+            var editor = try RESPClient(node.client, seconds: 30)
+            var joiner = try RESPClient(node.client, seconds: 30)
+            try editor.send([["DECREE", "CONFIG", next]])
+            _ = Deadline(30).wait(pollMilliseconds: 0) { (try? joiner.ask(["DECREE", "STATUS"]))?.text?.contains("\"dc4\"") == true }
+            cluster.expect(try joiner.ask(["DECREE", "CONFIG"]).text?.contains("dc4:") == true, "the file does not name the node")
+            cluster.expect(try editor.reply() == .ok, "the file was refused")
         }
     }
 

@@ -50,7 +50,7 @@ package struct ClusterChange {
         let known = Set(map.running.shards.map(\.name))
         let moves = moves(status).filter { known.contains($0.shard) || !$0.present.isEmpty }
         let leaders = leaderMoves(status).map { "\($0.shard): \($0.line)" }
-        let lines = map.plan + keyMoves(status).map(\.description) + moves.map(\.description) + leaders
+        let lines = map.plan + keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
         for line in lines { say(line) }
         if lines.isEmpty { say("every shard is where \(path) wants it: there is nothing to do") }
         return !lines.isEmpty
@@ -114,6 +114,12 @@ package struct ClusterChange {
             else { return nil }
             return (shard.name, "leadership goes from \(leader) to \(wanted)")
         }
+    }
+
+    private func warnings(_ status: ClusterStatus) -> [String] {
+        let silent = cluster.nodes.map(\.name).filter { !status.answers($0) }.joined(separator: ", ")
+        guard cluster.shards.count > map.running.shards.count, !silent.isEmpty else { return [] }
+        return ["new shards wait for \(silent); until then commands for all keys, like SCAN, fail"]
     }
 
     private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }

@@ -77,16 +77,17 @@ final class NodeRuntime {
     }
 
     /// The first step to another cluster. No command goes to its new shards yet.
-    func prepare(_ groups: NodeGroups) {
+    func prepare(_ groups: NodeGroups, fileText: String) {
         ports?.peers.usePeers(of: groups.cluster)
         host.use(groups)
+        // From now on the status names new nodes, and they may come for the file.
+        gateway.clusterFile = fileText
     }
 
     /// The second step, once all loops have taken the first.
-    func route(fileText: String) {
+    func route() {
         shards.router?.use(shards.groups.cluster, shards: host.executors)
         gateway.shardsChanged()
-        gateway.clusterFile = fileText
     }
 
     /// For the first loop. Moves those ports whose addresses differ.

@@ -87,7 +87,7 @@ final class NodeRuntimeHandle: Sendable {
         let knownCount = changed.all.count
         changed.use(cluster)
         let next = changed
-        await onEveryLoop { $0.prepare(next) }
+        await onEveryLoop { $0.prepare(next, fileText: fileText) }
         for ordinal in knownCount..<next.all.count where cluster.nodes(of: next.all[ordinal]).contains(parts.node.id) {
             let reply: AdministrationReply = await withCheckedContinuation { added in
                 first.eventLoop.execute { [first] in first.value.host.addReplica(ordinal) { added.resume(returning: $0) } }
@@ -95,7 +95,7 @@ final class NodeRuntimeHandle: Sendable {
             guard case .refused(let text) = reply else { continue }
             NodeLog.of(next.all[ordinal].name, parts.log).error("has no replica here until decree apply runs again: \(text)")
         }
-        await onEveryLoop { $0.route(fileText: fileText) }
+        await onEveryLoop { $0.route() }
         groups.withLock { $0 = next }
         parts.disk.use(shardNames: cluster.shards.map(\.name))
     }
