@@ -20,12 +20,14 @@ final class TableWriter: Sendable {
     private let reports = Mutex(StallReports())
     private let isCheckpointPlanned = Atomic(false)
     private let isShrinkingPlanned = Atomic(false)
+    private let hadLargeBatch = Atomic(false)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
     /// The time between two steps of shrinking, in which batches can come.
     private static let shrinkInterval = TimeSpan.milliseconds(20)
     /// A table with a longer write-ahead log was in use when the last process ended.
     private static let idleLogBytesMax: UInt64 = 256 << 10
+    private static let largeBatchBytes = 16 << 20
     private static let lateUpkeep = TimeSpan.milliseconds(40_000)
     static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
 
@@ -65,7 +67,14 @@ final class TableWriter: Sendable {
                 return file.waiting.count == 1
             }
             if isFirst == true { writeFirst(written) }
+            giveMemoryBack(afterBatchOf: batch.rows.valueBytes)
         }
+    }
+
+    /// A load of many rows, such as a split, leaves much free memory behind. While it lasts, that memory is used again.
+    private func giveMemoryBack(afterBatchOf byteCount: Int) {
+        if byteCount >= Self.largeBatchBytes { hadLargeBatch.store(true, ordering: .relaxed) }
+        if byteCount < Self.largeBatchBytes / 16, hadLargeBatch.exchange(false, ordering: .relaxed) { FreeMemory.giveBackSoon() }
     }
 
     private enum Attempt {
@@ -140,7 +149,7 @@ final class TableWriter: Sendable {
             guard let step, step != .notNeeded else { return }
             // A file shrinks only at a checkpoint that copies everything.
             checkpoint(isWanted: step == .last || isPressed)
-            if step == .hasMore { planShrinking(isPressed: isPressed) }
+            if step == .hasMore { planShrinking(isPressed: isPressed) } else { FreeMemory.giveBackSoon() }
         }
     }
 
