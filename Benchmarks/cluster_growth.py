@@ -32,6 +32,7 @@ GROWN = {
 FAMILIES = 'family-delimiter: ":"'
 COUNTERS = ("a10:count", "a35:count", "a60:count", "a85:count", "b:count")
 VALUE_BYTES = 4000
+USAGE = ("node", "replicas", "tables MB", "ledgers MB", "snapshots MB", "memory MB")
 CLONE_NEWNET = 0x40000000
 
 
@@ -68,13 +69,13 @@ class Machines(Cluster):
         return [*self.spaces.get(node, ()), program, "serve", *source, "--node", node, "--data", self.data(node)]
 
     def usage(self):
-        """Of each node: its replicas, the megabytes of their tables and of all their files, and those of its resident memory."""
+        """Of each node: its replicas, the megabytes of their tables, ledgers and snapshots, and those of its resident memory."""
         usage = {}
         for node in self.nodes:
             sizes = [self.sizes(node, shard["name"]) for shard in self.status(node)["shards"] if shard["role"] != "none"]
             with open(f"/proc/{self.processes[node].pid}/statm") as file:
                 memory = int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
-            counts = (sum(size["table"] + size["table-wal"] for size in sizes), sum(sum(size.values()) for size in sizes), memory)
+            counts = [sum(size[kind] + size.get(f"{kind}-wal", 0) for size in sizes) for kind in ("table", "ledger", "snapshots")] + [memory]
             usage[node] = (len(sizes), *map(report.megabytes, counts))
         return usage
 
@@ -172,6 +173,15 @@ def fill(cluster, node, batches):
         wait_for(lambda: ask("MSET", *(word for key in keys for word in (key, value_of(key)))), 120, f"a write of {keys[0]}")
 
 
+def renew_logs(cluster, node):
+    """Gives each shard more small writes than `log-slots`, so that its log no longer holds the rows that were loaded or moved."""
+    ask = Resp(cluster.clients[node], 60)
+    for key in COUNTERS * 80:
+        ask.socket.sendall(f"SET {key}.other 1\r\n".encode() * 1000)
+        for _ in range(1000):
+            ask.read()
+
+
 def lost(cluster, node, batches):
     ask, findings = Resp(cluster.clients[node], 60), []
     for keys in batches:
@@ -250,6 +260,9 @@ def change_under_load(options):
             usage["after"] = cluster.usage()
         for key in COUNTERS:
             load.call(Resp(cluster.clients["dc3"], 15), "INCR", key)
+        renew_logs(cluster, "dc3")
+        time.sleep(2 * options.seconds)
+        usage["later"] = cluster.usage()
         findings = load.findings + lost(cluster, "dc3", families(options.megabytes))
         findings += [f"{node} has ended" for node in cluster.nodes if not cluster.is_running(node)]
         cluster.keeps = bool(findings)
@@ -257,7 +270,7 @@ def change_under_load(options):
               for phase, times in load.latencies.items()]
     report.table(("", "commands", "p99 ms", "longest ms", "longest time without a write of a key, ms"), phases)
     rows = [(when, node, *figures) for when, nodes in usage.items() for node, figures in nodes.items()]
-    report.table(("", "node", "replicas", "tables MB", "files MB", "memory MB"), rows)
+    report.table(("", *USAGE), rows)
     return {"seconds": seconds, "phases": phases, "usage": usage, "errors": load.errors, "application_rounds": load.rounds}, findings
 
 
@@ -292,7 +305,7 @@ def lose_datacenter(options):
         fill(cluster, "dc1", early)
         started = time.monotonic() - began
         wait_for(lambda: cluster.status(names[-1])["map"]["epoch"], 60, "the map")
-        report.table(("node", "replicas", "tables MB", "files MB", "memory MB"), [(node, *row) for node, row in cluster.usage().items()])
+        report.table(USAGE, [(node, *row) for node, row in cluster.usage().items()])
         cluster.kill(*names[::3])
         began = time.monotonic()
         fill(cluster, "dc2", late)
