@@ -45,8 +45,8 @@ package final class RemoteShard {
             clients.leaderIs(node, isNotMember: true)
         case .outcome, .answer, .answerTooLarge:
             leader = node
-            clients.received(message)
-        case .refused, .queryRefused: clients.received(message)
+            clients.received(message, from: node)
+        case .refused, .queryRefused: clients.received(message, from: node)
         case .changes(let number, let changes): clients.heard(number, changes, from: node)
         case .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted: break
         }
@@ -54,7 +54,7 @@ package final class RemoteShard {
     }
 
     /// This node has had a replica of the shard since, which takes everything else.
-    package func takeAnswer(_ message: ServiceMessage) { clients.received(message) }
+    package func takeAnswer(_ message: ServiceMessage, from node: NodeID) { clients.received(message, from: node) }
 
     package func woke() {
         armedAt = nil

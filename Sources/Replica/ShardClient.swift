@@ -10,6 +10,8 @@ internal import Sharding
 final class ShardClient {
     /// The delay before a retry after a refusal.
     private static let retryDelay = TimeSpan.milliseconds(10)
+    /// For so long after a node has answered as the leader, retries go to it. It also refuses writes that follow one which it has not taken.
+    private static let leaderMemory = TimeSpan.milliseconds(100)
     /// How long the client waits for an answer before it sends again.
     private let resendDelay: TimeSpan
 
@@ -44,6 +46,7 @@ final class ShardClient {
     private var ownView: NodeID?
     /// This node's replica is not a member of the group and knows no leader, so the client asks the other nodes.
     private var isNotMember = false
+    private var lastLeader: (node: NodeID, until: Instant)?
     private var retryAt: Instant?
 
     typealias Completion = (ServiceReply) -> Void
@@ -204,7 +207,8 @@ final class ShardClient {
 
     // MARK: Answers
 
-    func received(_ message: ServiceMessage) {
+    func received(_ message: ServiceMessage, from sender: NodeID) {
+        if isNotMember, sender != node, message.comesFromLeader { lastLeader = (sender, timing.now + Self.leaderMemory) }
         switch message {
         case .outcome(let session, let sequence, let outcome):
             if session == self.session { finish(sequence, outcome) }
@@ -395,7 +399,7 @@ final class ShardClient {
         let now = timing.now
         expire(now)
         if let retryAt, now >= retryAt {
-            if isNotMember { leader = nextPeer }
+            if isNotMember { leader = lastLeader.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer }
             sendAllAgain()
         } else if retryAt == nil, let overdueAt, now >= overdueAt {
             narrow()
@@ -425,6 +429,15 @@ final class ShardClient {
         while let query = queries[queries.base], query.deadline <= now {
             _ = queries.remove(queries.base)
             query.completion(.failed(.unavailable("no leader of shard \(shardName) answered within \(waited)")))
+        }
+    }
+}
+
+extension ServiceMessage {
+    fileprivate var comesFromLeader: Bool {
+        switch self {
+        case .outcome, .answer, .refused(_, _, .busy), .refused(_, _, .diskFull): true
+        default: false
         }
     }
 }

@@ -48,10 +48,10 @@ final class ShardClients {
     }
 
     /// Each client knows its own answers.
-    func received(_ message: ServiceMessage) {
-        usual.received(message)
-        ofProcedures?.received(message)
-        ofWaiting?.received(message)
+    func received(_ message: ServiceMessage, from node: NodeID) {
+        usual.received(message, from: node)
+        ofProcedures?.received(message, from: node)
+        ofWaiting?.received(message, from: node)
     }
 
     /// See `ShardClient.leaderIs`.

@@ -197,7 +197,7 @@ package final class ShardServer {
             loopback.send(.answer(token: token, .done), to: node)
         case .query(let token, let query):
             replica.read(query, for: node == settings.node ? .local(token, isStaleAllowed: false) : .remote(node, token))
-        case .outcome, .refused, .answer, .queryRefused, .answerTooLarge: clients.received(message)
+        case .outcome, .refused, .answer, .queryRefused, .answerTooLarge: clients.received(message, from: node)
         case .noReplica: replica.hasNoReplica(node)
         case .leads: break
         case .changesWanted: watch(for: node)
@@ -379,11 +379,11 @@ package final class ShardServer {
             loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
         case .read(.remote(let node, let token), let outcome): loopback.send(message(answering: token, outcome), to: node)
         case .read(.local(let token, isStaleAllowed: false), let outcome):
-            clients.usual.received(.answer(token: token, outcome))
+            clients.usual.received(.answer(token: token, outcome), from: settings.node)
         case .read(.local(let token, isStaleAllowed: true), let outcome): localReads.remove(token)?(.outcome(outcome))
         case .readRefused(.remote(let node, let token), let refusal): loopback.send(.queryRefused(token: token, refusal), to: node)
         case .readRefused(.local(let token, isStaleAllowed: false), let refusal):
-            clients.usual.received(.queryRefused(token: token, refusal))
+            clients.usual.received(.queryRefused(token: token, refusal), from: settings.node)
         case .readRefused(.local(let token, isStaleAllowed: true), _):
             localReads.remove(token)?(.failed(.busy("shard \(settings.shard.name) has too many reads waiting; try again")))
         case .readStale(let reader): answerStale(reader)

@@ -75,6 +75,17 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies == [.outcome(.value([7]))] && node.shard.leader == n3)
     }
 
+    @Test func aBusyLeaderIsAskedAgainUntilItOnlyRefuses() throws {
+        let node = try RemoteNode()
+        node.shard.execute(.mutation(.delete(keys: [[1]])), isLocal: false) { _ in }
+        guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
+        for (refusal, next) in [(Refusal.busy, n2), (.notLeader(nil), n2), (.notLeader(nil), n3)] {
+            node.shard.received(.refused(session: session, sequence: sequence, refusal), from: n2)
+            node.run(for: .milliseconds(60))
+            #expect(node.takeSent().map(\.to) == [next])
+        }
+    }
+
     @Test func aNewLeaderGetsWhatTheOldOneHasNotAnswered() throws {
         let node = try RemoteNode()
         node.shard.received(.leads, from: n2)

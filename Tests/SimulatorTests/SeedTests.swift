@@ -42,6 +42,9 @@ struct SeedTests {
     /// In this run a leader's wall clock jumps while its table looks for expired keys.
     @Test func keysExpireAfterALeaderHasForgottenTheTime() { expectKept(SimulationOptions(seed: 273_039_108_916, profile: .lan)) }
 
+    /// In this run a node that is no member has a long pipeline for a leader that takes two commands at a time.
+    @Test func aBusyLeaderServesNodesThatAreNoMembers() { expectKept(SimulationOptions(seed: 328_185_401_514, profile: .disk)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")

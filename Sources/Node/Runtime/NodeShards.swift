@@ -94,7 +94,7 @@ final class NodeShards: LoopMember {
         if replicated[ordinal] == nil {
             remote[ordinal]?.received(message, from: node)
         } else {
-            remote[ordinal]?.takeAnswer(message)
+            remote[ordinal]?.takeAnswer(message, from: node)
             perform(ordinal) { $0.received(message, from: node) }
         }
     }
