@@ -213,11 +213,11 @@ final class ShardClient {
         case .outcome(let session, let sequence, let outcome):
             if session == self.session { finish(sequence, outcome) }
         case .refused(let session, let sequence, let refusal):
-            if session == self.session { refused(sequence, refusal) }
+            if session == self.session { refused(sequence, refusal, by: sender) }
         case .answer(let token, let outcome):
             queries.remove(token)?.completion(.outcome(outcome))
         case .queryRefused(let token, let refusal):
-            queryRefused(token, refusal)
+            if !isOutdated(refusal, of: sender) { queryRefused(token, refusal) }
         case .answerTooLarge(let token, let byteCount):
             queries.remove(token)?.completion(
                 .failed(.tooLarge("the answer of \(byteCount) bytes is more than one node sends another: ask for less at once")))
@@ -272,9 +272,13 @@ final class ShardClient {
         sendRun()
     }
 
-    private func refused(_ sequence: UInt64, _ refusal: Refusal) {
+    /// The client has left that node, and has sent everything to the next one. It has to wait for that one's answer, or it would pass the leader by.
+    private func isOutdated(_ refusal: Refusal, of sender: NodeID) -> Bool { isNotMember && sender != leader && refusal == .notLeader(nil) }
+
+    private func refused(_ sequence: UInt64, _ refusal: Refusal, by sender: NodeID) {
         guard let write = writes[sequence] else { return }
         write.openAttempts = max(0, write.openAttempts - 1)
+        guard !isOutdated(refusal, of: sender) else { return }
         narrow()
         switch refusal {
         case .busy where write.completion != nil && write.openAttempts == 0:

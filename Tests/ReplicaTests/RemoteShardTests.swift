@@ -86,6 +86,19 @@ private final class RemoteNode: NetworkPort, TimingPort {
         }
     }
 
+    @Test func aLateRefusalDoesNotSendTheClientPastTheNextNode() throws {
+        let node = try RemoteNode()
+        node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
+        guard case .query(let token, _) = node.takeSent().first?.message else { throw Unexpected() }
+        node.shard.execute(.mutation(.delete(keys: [[1]])), isLocal: false) { _ in }
+        guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
+        node.shard.received(.queryRefused(token: token, .notLeader(nil)), from: n2)
+        node.run(for: .milliseconds(60))
+        node.shard.received(.refused(session: session, sequence: sequence, .notLeader(nil)), from: n2)
+        node.run(for: .milliseconds(60))
+        #expect(node.takeSent().map(\.to) == [n3, n3])
+    }
+
     @Test func aNewLeaderGetsWhatTheOldOneHasNotAnswered() throws {
         let node = try RemoteNode()
         node.shard.received(.leads, from: n2)

@@ -45,6 +45,9 @@ struct SeedTests {
     /// In this run a node that is no member has a long pipeline for a leader that takes two commands at a time.
     @Test func aBusyLeaderServesNodesThatAreNoMembers() { expectKept(SimulationOptions(seed: 328_185_401_514, profile: .disk)) }
 
+    /// In this run sessions expire while four nodes look for the only member. A write that two nodes have at once would be in doubt.
+    @Test func nodesThatAreNoMembersAskOneNodeAtATime() { expectKept(SimulationOptions(seed: 437_841_496_798, profile: .disk)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")
