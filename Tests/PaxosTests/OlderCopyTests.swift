@@ -63,6 +63,19 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].olderCopyReporter == n2)
     }
 
+    /// Otherwise its node would refuse all newer commands until the replica is replaced.
+    @Test func aCopyFromBeforeAnUpgradeLearnsWhatTheMembersSupport() throws {
+        var fixture = try makeBench()
+        let copy = fixture.ledgers[0]
+        fixture.supportedLevels = [.newest, .newest, .newest]
+        for node in fixture.members { fixture.restart(node) }
+        try introduce(&fixture)
+        putBack(copy, at: n1, &fixture)
+        try introduce(&fixture)
+        #expect(fixture[n1].stage == .notMember && fixture[n1].level == .first)
+        #expect(fixture[n1].status.level == .newest)
+    }
+
     /// The peers know later starts than the copy's. They must not simply ignore its messages as outdated.
     @Test func aCopySeveralStartsOldIsNoticed() throws {
         var fixture = try makeBench()

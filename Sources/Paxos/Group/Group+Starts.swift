@@ -13,6 +13,10 @@ extension Group {
     mutating func holdsWhatIsRemembered(in envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         guard envelope.to.incarnation == identity.incarnation, let evidence = evidence(in: envelope) else { return true }
         loseMembership(.olderCopy(evidence, rememberedBy: envelope.from.node), now, &output)
+        // No other message of this peer is ever handled, and the node's clients need to know which commands the group takes.
+        if case .introduction(let message) = envelope.message, message.stage == .bootstrapped {
+            bootstrap.levels[envelope.from.node] = message.supportedLevel
+        }
         return false
     }
 
