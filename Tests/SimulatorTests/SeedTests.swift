@@ -48,6 +48,9 @@ struct SeedTests {
     /// In this run sessions expire while four nodes look for the only member. A write that two nodes have at once would be in doubt.
     @Test func nodesThatAreNoMembersAskOneNodeAtATime() { expectKept(SimulationOptions(seed: 437_841_496_798, profile: .disk)) }
 
+    /// The level can't be raised while a member is silent.
+    @Test func aWitnessThatIsLostBeforeTheLevelIsRaisedIsReplaced() { expectKept(SimulationOptions(seed: 606_766_908_853, profile: .wan)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")

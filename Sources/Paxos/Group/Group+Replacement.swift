@@ -9,7 +9,7 @@ extension Group {
         guard let current = leadership, current.isReady, current.transfer == nil else { return .refused(.doesNotLead) }
         guard let newest = configurations.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
-        guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
+        guard newcomer.level >= levelOfMembers else { return .refused(.isTooOld(for: levelOfMembers)) }
         if let refusal = refusal(ofWitnessesWith: newcomer.life, in: newest) { return .refused(refusal) }
         // This check keeps a living member from being replaced by mistake. Silence does not prove that the member is dead, and no safety rests on it.
         let heardAt = current.progress.first { $0.node == node }?.repliedAt ?? current.since
@@ -21,9 +21,12 @@ extension Group {
         return .proposed(newcomer.life.incarnation)
     }
 
+    /// What all members support. A group that has begun with witnesses may have lost a member before it could raise its level.
+    private var levelOfMembers: FeatureLevel { hasWitnesses ? max(level, .replicatedSettings) : level }
+
     /// Every quorum has to hold a full replica, both while the newcomer learns and once it votes.
     private func refusal(ofWitnessesWith life: Life, in newest: Configuration) -> ReplacementRefusal? {
-        if life.incarnation.isWitness, level < .replicatedSettings { return .levelIsTooLow }
+        if life.incarnation.isWitness, levelOfMembers < .replicatedSettings { return .levelIsTooLow }
         let next = newest.with(Configuration.Member(node: life.node, incarnation: life.incarnation, isVoter: false)).members
         return next.hasWitnessQuorum || next.filter(\.isVoter).hasWitnessQuorum ? .tooManyWitnesses : nil
     }
