@@ -117,7 +117,9 @@ final class ShardHost {
         let log = NodeLog.of(shard.name, log)
         let isIdentifying = shard.id == identifyingShard
         server.onNotice = { [unowned server, unowned shards] in
-            log.notice("\(NoticeText.of($0, shards.groups.cluster))")
+            // `decree apply` asks several times a second, and gets the answers itself.
+            let level: Logger.Level = if case .membersWanted = $0 { .debug } else { .notice }
+            log.log(level: level, "\(NoticeText.of($0, shards.groups.cluster))")
             if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
             shards.rolesChanged()
         }
