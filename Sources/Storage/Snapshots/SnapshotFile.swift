@@ -12,7 +12,9 @@ enum SnapshotFile {
             try write(group, connection)
             let free = try connection.integer("PRAGMA freelist_count") ?? 0
             let all = try connection.integer("PRAGMA page_count") ?? 0
-            if free > all / 8 { try connection.execute("PRAGMA incremental_vacuum") }
+            // `incremental_vacuum` would search the list of free pages for each page, which takes minutes after a large split. A commit in
+            // the full mode goes through that list once.
+            if free > all / 8 { try connection.execute("PRAGMA auto_vacuum = FULL; PRAGMA auto_vacuum = INCREMENTAL") }
             return mode
         }
         guard mode == "delete" else { throw StorageError(.busy, "\(path) is open in another program") }
