@@ -52,6 +52,21 @@ import Testing
         replica.close()
     }
 
+    /// The table that is made of it has to shrink in small steps again.
+    @Test func aSnapshotLeavesOutFreePagesAndKeepsItsMode() throws {
+        let recorder = Recorder()
+        let replica = try filled(source, through: 50, recorder, value: String(repeating: "v", count: 8000))
+        replica.snapshots.offer(atLeast: Slot(50), isFresh: true)
+        let deletion = entry(51, .delete(keys: (2...40).map { bytes("key\($0)") }), answeredBelow: 51)
+        replica.ledger.commit(LedgerWrite(number: 2, entries: [deletion], chosenUpTo: Slot(51)))
+        replica.table.apply([deletion])
+        replica.snapshots.offer(atLeast: Slot(51), isFresh: true)
+        let sql = "PRAGMA freelist_count; PRAGMA auto_vacuum; PRAGMA integrity_check; SELECT count(*) FROM key_values"
+        #expect(try shell(source.tablePath(), "PRAGMA freelist_count") != "0")
+        #expect(try shell(source.path + "/snapshots/51.sqlite", sql) == "0\n2\nok\n10")
+        replica.close()
+    }
+
     /// The replica joined as a learner, became a voter, and then turned out to have lost its memory. Its old snapshot still names it as a
     /// learner, and must not make it a member again.
     @Test func anOwnSnapshotGivesNoPlaceBack() throws {
