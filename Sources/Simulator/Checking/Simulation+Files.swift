@@ -60,7 +60,9 @@ extension Simulation {
         let node = shard.life.node
         let path = tablePath(ofShard: shard.ordinal, generation: shard.tableGeneration)
         let table = try TableContents(path: path, vfs: shard.life.vfs.name)
-        guard let reference = try chosen[shard.ordinal].reference(through: table.appliedUpTo) else {
+        // A witness may skip a slot that a quorum has accepted before any table has applied it.
+        let hasSkipped = shard.isWitness && table.appliedUpTo <= votes[shard.ordinal].chosenUpTo
+        guard let reference = try hasSkipped ? ReferenceTable() : chosen[shard.ordinal].reference(through: table.appliedUpTo) else {
             return ["tables: it stands at slot \(table.appliedUpTo), and not all up to there was applied"]
         }
         let sizes = [
