@@ -152,6 +152,8 @@ final class Replica {
 
     func hasNoReplica(_ node: NodeID) { step(.hasNoReplica(node)) }
 
+    func snapshotNotFound() { step(.snapshotNotFound) }
+
     /// Writes that need room are refused: nothing of them reaches the log.
     var refusesWrites: Bool { status.refusesWrites }
 
@@ -466,9 +468,7 @@ final class Replica {
     private func readLedger(_ request: LogRequest) {
         ledgerReadToken += 1
         ledgerReads[ledgerReadToken] = request
-        ledger.read(
-            LedgerRead(
-                token: ledgerReadToken, from: request.from, through: request.through, byteLimit: messageBytesMax))
+        ledger.read(LedgerRead(token: ledgerReadToken, from: request.from, through: request.through, byteLimit: messageBytesMax))
     }
 
     // MARK: Reads

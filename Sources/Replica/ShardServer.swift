@@ -215,7 +215,7 @@ package final class ShardServer {
         isAtWork = true
         defer { isAtWork = false }
         // This comes before the group learns of it, since the group may want the next snapshot at once.
-        if case .snapshotInstalled = event { snapshots.installed() }
+        if case .snapshotInstalled = event { snapshots.endFetch() }
         replica.completed(event)
         carryOutRequests()
         switch event {
@@ -241,6 +241,10 @@ package final class ShardServer {
         clients.tick()
         turns?.tick()
         senders.tick()
+        if snapshots.isFetchInVain {
+            replica.snapshotNotFound()
+            if replica.group.awaitsSnapshot == nil { snapshots.endFetch() }
+        }
         snapshots.tick()
         if let dispute = hashVotes.tick(at: timing.now), replica.status.leads != nil { onProblem(.disputed(dispute)) }
         endTurn()

@@ -11,6 +11,7 @@ extension Cluster {
         case .applied(let slot): "has applied \(slot)"
         case .ledgerRead(let request, let rows): "has read \(request.from) to \(request.through): \(rows.entries.count) rows"
         case .snapshotInstalled(let snapshot): "has installed the snapshot at \(snapshot.slot)"
+        case .snapshotNotFound: "finds no snapshot"
         case .replacementWanted(let node): "is asked to replace \(node)"
         case .membersWanted(let nodes): "is asked for the members \(nodes)"
         case .hasNoReplica(let node): "hears that \(node) has no replica"

@@ -50,6 +50,17 @@ private let n3 = NodeID(rawValue: 3)
         #expect(fixture.applied[2].map(\.slot) == [Slot(1)] + (6...fixture[n1].appliedUpTo.rawValue).map { Slot($0) })
     }
 
+    @Test(arguments: [true, false]) func onlyWithATableAndWithoutALeaderTheWaitIsGivenUp(hasTable: Bool) throws {
+        var fixture = try hasTable ? makeBench() : makeBenchWithoutTable()
+        try fixture.live(10)
+        var group = fixture[n3]
+        _ = group.step(.snapshotNotFound, at: fixture.now)
+        #expect(group.awaitsSnapshot != nil)
+        let later = fixture.now + .milliseconds(2000)
+        _ = group.step(.snapshotNotFound, at: later)
+        #expect(group.step(.ticked(random: 0), at: later).status.isCandidate == hasTable)
+    }
+
     @Test func aCandidateThatNeedsASnapshotDoesNotLead() throws {
         var fixture = try makeBench()
         fixture.restart(n1)

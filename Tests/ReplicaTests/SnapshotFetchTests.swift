@@ -52,7 +52,7 @@ struct SnapshotFetchTests {
         for number in 9...10 as ClosedRange<UInt64> { _ = fetch.received(chunk(number), from: follower, at: now) }
         #expect(stored(11) == [.install(slot, replayThrough: Slot(450))])
         #expect(fetch.deadline == .distantFuture)
-        fetch.installed()
+        fetch.end()
         #expect(fetch.need == nil && fetch.progress == nil)
     }
 

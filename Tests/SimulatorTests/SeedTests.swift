@@ -51,6 +51,9 @@ struct SeedTests {
     /// The level can't be raised while a member is silent.
     @Test func aWitnessThatIsLostBeforeTheLevelIsRaisedIsReplaced() { expectKept(SimulationOptions(seed: 606_766_908_853, profile: .wan)) }
 
+    /// In this run both followers wait for a snapshot of a leader that loses power.
+    @Test func aMajorityDoesNotWaitForTheSnapshotOfADeadNode() { expectKept(SimulationOptions(seed: 922_357_437_002, profile: .disk)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")

@@ -50,6 +50,13 @@ extension Group {
         output.notices.append(.awaitsSnapshot(atLeast: need.atLeast))
     }
 
+    /// The only replica that knew more may be gone, and all others may wait like this one. An election recovers the slots from what a quorum has
+    /// accepted. So a voter whose table can go on from the log stops waiting, as it would by a restart.
+    mutating func goOnWithoutSnapshot(_ now: Instant) {
+        guard isBootstrapped, isVoter, !isWitness, now >= leaderContact.at + settings.electionTimeout else { return }
+        if handedUpTo >= log.start.previous { awaited = nil }
+    }
+
     private var heardFollower: NodeID? {
         otherLives.first { life in
             guard life.node != leaderContact.leader, let peer = peers[life.node] else { return false }

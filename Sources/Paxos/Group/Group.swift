@@ -182,6 +182,7 @@ package struct Group: Hashable, Sendable {
         case .applied(let slot): applied(upTo: slot, now, &output)
         case .ledgerRead(let request, let rows): answerFetch(request, with: rows, &output)
         case .snapshotInstalled(let snapshot): installed(snapshot, now, &output)
+        case .snapshotNotFound: goOnWithoutSnapshot(now)
         case .replacementWanted(let node): replace(node, now, &output)
         case .membersWanted(let nodes): want(nodes, now, &output)
         case .hasNoReplica(let node): hasNoReplica(node, now, &output)

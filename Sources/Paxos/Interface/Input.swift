@@ -12,6 +12,8 @@ package enum Input: Hashable, Sendable {
     case ledgerRead(LogRequest, LogRows)
     /// A snapshot has become the table, and the ledger's rows after it are applied. The ledger has recorded this durably.
     case snapshotInstalled(InstalledSnapshot)
+    /// All peers were asked for a snapshot in vain, and none is being installed. If the group awaits none afterwards, none may be installed.
+    case snapshotNotFound
     /// Give this node's place in the group to the newest life that has introduced itself there, if this replica leads.
     case replacementWanted(NodeID)
     /// Give the group these members, one change after the other, if this replica leads. Ascending.

@@ -69,7 +69,9 @@ final class SnapshotExchange {
         perform(fetch.wanted(need, others: others, leader: leader, at: timing.now))
     }
 
-    func installed() { fetch.installed() }
+    var isFetchInVain: Bool { fetch.isInVain }
+
+    func endFetch() { fetch.end() }
 
     func received(_ message: ServiceMessage, from node: NodeID) {
         switch message {

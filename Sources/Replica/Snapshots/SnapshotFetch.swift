@@ -100,6 +100,9 @@ package struct SnapshotFetch: Hashable {
         }
     }
 
+    /// Nobody had a snapshot in the last round. None is being received or installed.
+    var isInVain: Bool { if case .pausing = phase { true } else { false } }
+
     private var source: NodeID? { peers.isEmpty ? nil : peers[turn % peers.count] }
 
     // MARK: Input
@@ -167,7 +170,7 @@ package struct SnapshotFetch: Hashable {
         return turnToNext(now)
     }
 
-    package mutating func installed() {
+    package mutating func end() {
         need = nil
         phase = .idle
     }
