@@ -173,13 +173,16 @@ def fill(cluster, node, batches):
         wait_for(lambda: ask("MSET", *(word for key in keys for word in (key, value_of(key)))), 120, f"a write of {keys[0]}")
 
 
-def renew_logs(cluster, node):
+def renew_logs(cluster, node, seconds):
     """Gives each shard more small writes than `log-slots`, so that its log no longer holds the rows that were loaded or moved."""
     ask = Resp(cluster.clients[node], 60)
-    for key in COUNTERS * 80:
-        ask.socket.sendall(f"SET {key}.other 1\r\n".encode() * 1000)
-        for _ in range(1000):
-            ask.read()
+    # The rows are given up once the tables are durable, and only writes after that take their places.
+    for thousands in (80, 10):
+        for key in COUNTERS * thousands:
+            ask.socket.sendall(f"SET {key}.other 1\r\n".encode() * 1000)
+            for _ in range(1000):
+                ask.read()
+        time.sleep(seconds)
 
 
 def lost(cluster, node, batches):
@@ -260,8 +263,7 @@ def change_under_load(options):
             usage["after"] = cluster.usage()
         for key in COUNTERS:
             load.call(Resp(cluster.clients["dc3"], 15), "INCR", key)
-        renew_logs(cluster, "dc3")
-        time.sleep(2 * options.seconds)
+        renew_logs(cluster, "dc3", 2 * options.seconds)
         usage["later"] = cluster.usage()
         findings = load.findings + lost(cluster, "dc3", families(options.megabytes))
         findings += [f"{node} has ended" for node in cluster.nodes if not cluster.is_running(node)]
