@@ -46,6 +46,7 @@ package final class TableStore: TablePort, Sendable {
     }
 
     package func apply(_ entries: [SlottedEntry]) {
+        // An election alone must not give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
         guard !entries.isEmpty, !isDoneAtOnce(.apply(entries), count: entries.count) else { return }
         executor.enqueue { [self] in take([.apply(entries)]) }
