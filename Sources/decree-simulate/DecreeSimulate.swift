@@ -19,6 +19,7 @@ struct DecreeSimulate: ParsableCommand {
     @Option(help: "Run seeds never tried before for so many minutes.") var minutes: Double?
     @OptionGroup var scope: RunOptions
     @Flag(help: "Print the last events of the run, also where it traps.") var transcript = false
+    @Flag(help: "With --seed: print every event when it happens.") var allEvents = false
     @Flag(help: "Look for a smaller run that breaks the same property.") var shrink = false
     @Option(help: "How long to look.") var shrinkSeconds = 300.0
     @Flag(help: ArgumentHelp("Run the seed once, and tell the outcome to another program.", visibility: .private)) var verdict = false
@@ -64,8 +65,11 @@ struct DecreeSimulate: ParsableCommand {
         var options = scope.options(seed: seed)
         let start = ContinuousClock.now
         // A run that traps has no second run that could print its transcript.
-        options.keepsTranscript = transcript
-        let result = Self.run(options) { event in if case .noted(let line) = event { TrapReport.note(line) } }
+        options.keepsTranscript = transcript || allEvents
+        let result = Self.run(options) { event in
+            guard case .noted(let line) = event else { return }
+            if allEvents { print(line) } else { TrapReport.note(line) }
+        }
         var campaign = Campaign(start: start)
         campaign.add(result)
         campaign.report()
@@ -73,7 +77,7 @@ struct DecreeSimulate: ParsableCommand {
         if !result.violations.isEmpty { try fail(options) }
         options.keepsTranscript.toggle()
         let again = Self.run(options)
-        for line in result.transcript { print(line) }
+        for line in result.transcript where !allEvents { print(line) }
         guard again.digest == result.digest else {
             print("the same seed gave another run: digest \(String(again.digest, radix: 16))")
             throw ExitCode.failure
