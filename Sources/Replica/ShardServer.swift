@@ -304,15 +304,18 @@ package final class ShardServer {
 
     // MARK: Commands
 
+    /// A witness has no table, and nobody tells a replica without a place how old its table is. The leader's answer is newer in any case.
+    package var passesOnLocalReads: Bool {
+        isWitness || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
+    }
+
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         // An older leader would end the stream at a command that it does not know.
         if !isLocal, early.keeps(command, replica.status) {
             early.take(command, completion: completion)
             return timing.requestTurn()
         }
-        // Nobody tells a replica without a place how old its table is. The leader's answer is newer in any case.
-        let isOutside = !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
-        if case .query(let query) = command, isLocal, !isOutside, !isWitness {
+        if case .query(let query) = command, isLocal, !passesOnLocalReads {
             replica.read(query, for: .local(localReads.append(completion), isStaleAllowed: true))
         } else {
             clients.execute(command, completion: completion)

@@ -20,7 +20,7 @@ package struct ClientCall: Sendable {
     /// Part of a command for keys of several shards. Its value was read at some moment before the answer, because the answer waits for all
     /// parts.
     package var isPart = false
-    /// A local read at a node without a place in the group. The leader answers it, and the way back may take longer than the bound.
+    /// A local read at a witness, or at a node without a place in the group. The leader answers it, and the way back may take longer than the bound.
     package var isPassedOn = false
     /// How long the written value lives, at least.
     package var lifetime: TimeSpan?

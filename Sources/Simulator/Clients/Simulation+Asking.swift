@@ -141,7 +141,7 @@ extension Simulation {
         calls.append(
             ClientCall(number: calls.count, node: node.id, boot: life.number, key: key, input: input, isLocal: isLocal, invokedAt: now))
         if isLocal, let ordinal = cluster.ordinal(owning: Array(key.utf8)) {
-            calls[calls.count - 1].isPassedOn = life.shards[ordinal].server.report.role == .notMember
+            calls[calls.count - 1].isPassedOn = life.shards[ordinal].server.passesOnLocalReads
         }
         if let tag = input.tag { attempts[tag, default: 0] += 1 }
     }
