@@ -38,6 +38,9 @@ final class ShardClient {
     /// How far a run may go beyond the lowest unanswered write. A leader that refuses one write refuses all that were sent after it, and they
     /// are sent again. So after a refusal few are sent, and one more with each answer.
     private var window = UInt64.max
+    /// A busy leader has taken the writes below this one, so the next run does not repeat them. A second attempt would leave them in doubt if
+    /// the session turns out to have expired.
+    private var takenBelow: UInt64 = 0
     private var lastSentAt = Instant.zero
     private var queries: PendingRing<PendingQuery>
     /// The node that gets the messages; nil while no leader is known.
@@ -158,9 +161,10 @@ final class ShardClient {
         sendAllAgain()
     }
 
-    private func sendAllAgain() {
+    private func sendAllAgain(exceptBelow taken: UInt64 = 0) {
         retryAt = nil
         restartRun()
+        takenBelow = taken
         sendRun()
         for token in queries.numbers {
             queries[token]?.isSent = false
@@ -172,6 +176,7 @@ final class ShardClient {
         runNext = writes.base
         runPrevious = 0
         runMutation = 0
+        takenBelow = 0
     }
 
     private func sendRun() {
@@ -185,14 +190,15 @@ final class ShardClient {
                 continue
             }
             guard isOpen || write.isOpening else { return }
-            write.openAttempts += 1
-            write.sentAt = now
             let command = SessionCommand(
                 session: session, sequence: number, answeredBelow: writes.base, previous: runMutation, mutation: write.mutation)
             let previous = runPrevious
             runPrevious = number
             if write.completion != nil { runMutation = number }
             runNext = number + 1
+            if number < takenBelow, write.openAttempts > 0 { continue }
+            write.openAttempts += 1
+            write.sentAt = now
             lastSentAt = now
             send(.propose(session: session, sequence: number, previous: previous, command: command.bytes), leader)
         }
@@ -236,6 +242,7 @@ final class ShardClient {
             retryLater()
         case .failed(.outOfOrder):
             // The attempt stays open: the leader and this node's own table may both report it, and it must not be subtracted twice.
+            takenBelow = 0
             retryLater()
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(indeterminate))
@@ -280,6 +287,7 @@ final class ShardClient {
         write.openAttempts = max(0, write.openAttempts - 1)
         guard !isOutdated(refusal, of: sender) else { return }
         narrow()
+        if retryAt == nil || sequence < takenBelow { takenBelow = refusal == .busy && sender == leader ? sequence : 0 }
         switch refusal {
         case .busy where write.completion != nil && write.openAttempts == 0:
             writes.remove(sequence)?.completion?(.failed(.busy("shard \(shardName)'s leader has its hands full; try again")))
@@ -403,8 +411,9 @@ final class ShardClient {
         let now = timing.now
         expire(now)
         if let retryAt, now >= retryAt {
+            let before = leader
             if isNotMember { leader = lastLeader.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer }
-            sendAllAgain()
+            sendAllAgain(exceptBelow: leader == before ? takenBelow : 0)
         } else if retryAt == nil, let overdueAt, now >= overdueAt {
             narrow()
             if isNotMember { leader = nextPeer }

@@ -86,6 +86,26 @@ private final class RemoteNode: NetworkPort, TimingPort {
         }
     }
 
+    /// With a second attempt, nobody could tell whether the write had happened before the session expired.
+    @Test func whatABusyLeaderHasTakenIsNotSentAgain() throws {
+        let node = try RemoteNode()
+        var replies: [ServiceReply] = []
+        for key in UInt8(2)...9 { node.shard.execute(.mutation(.delete(keys: [[key]])), isLocal: false) { replies.append($0) } }
+        guard case .propose(let session, 1, _, _) = node.takeSent().first?.message else { throw Unexpected() }
+        node.shard.received(.outcome(session: session, sequence: 1, .done), from: n2)
+        #expect(node.takeSent().count == 8)
+        for sequence in UInt64(4)...9 {
+            node.shard.received(.refused(session: session, sequence: sequence, sequence == 4 ? .busy : .notLeader(nil)), from: n2)
+        }
+        node.run(for: .milliseconds(20))
+        let links = node.takeSent().map {
+            if case .propose(_, let sequence, let previous, _) = $0.message { [previous, sequence] } else { [UInt64]() }
+        }
+        #expect(links == [[3, 5]])
+        node.shard.received(.outcome(session: session, sequence: 2, .failed(.noSession)), from: n2)
+        #expect(replies.count == 1, "only the refused write has failed")
+    }
+
     @Test func aLateRefusalDoesNotSendTheClientPastTheNextNode() throws {
         let node = try RemoteNode()
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
