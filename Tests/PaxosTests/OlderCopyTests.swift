@@ -76,6 +76,22 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].status.level == .newest)
     }
 
+    @Test func whatAFormerMemberSupportedIsForgotten() throws {
+        var fixture = try makeBench()
+        let copy = fixture.ledgers[0]
+        fixture.supportedLevels = [.newest, .newest, .first]
+        for node in fixture.members { fixture.restart(node) }
+        try introduce(&fixture)
+        putBack(copy, at: n1, &fixture)
+        try introduce(&fixture)
+        var group = fixture[n1]
+        #expect(group.status.level == .first)
+        let member = Configuration.Member(node: n2, incarnation: fixture.identity(n2).incarnation)
+        let message = Introduction(stage: .bootstrapped, members: [member], supportedLevel: .newest, wantsAnswer: false)
+        let envelope = Envelope(from: fixture.identity(n2), to: fixture.identity(n1), configuration: 2, message: .introduction(message))
+        #expect(group.step(.received(envelope), at: fixture.now).status.level == .newest)
+    }
+
     /// The peers know later starts than the copy's. They must not simply ignore its messages as outdated.
     @Test func aCopySeveralStartsOldIsNoticed() throws {
         var fixture = try makeBench()

@@ -54,6 +54,12 @@ struct SeedTests {
     /// In this run both followers wait for a snapshot of a leader that loses power.
     @Test func aMajorityDoesNotWaitForTheSnapshotOfADeadNode() { expectKept(SimulationOptions(seed: 922_357_437_002, profile: .disk)) }
 
+    /// In this run the leader's answer to a witness is under way for longer than the bound on staleness.
+    @Test func aWitnessPassesLocalReadsOn() { expectKept(SimulationOptions(seed: 342_029_854_406, profile: .disk)) }
+
+    /// In this run a member leaves before two nodes without a place have learnt that its program is a newer one.
+    @Test func aFormerMemberDoesNotHoldNewerCommandsBack() { expectKept(SimulationOptions(seed: 1_088_425_635_623, profile: .chaos)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")

@@ -16,13 +16,21 @@ struct Bootstrap: Hashable, Sendable {
     /// The nodes that have said that they have no replica of this group.
     var without: [NodeID] = []
     /// What the programs of the group's members support, as far as a replica without a place has heard.
-    var levels: [NodeID: FeatureLevel] = [:]
+    private(set) var levels: [NodeID: FeatureLevel] = [:]
     /// A first member is not a member of the group. So the group exists already, perhaps on other nodes only.
     var isLate = false
     var hasReportedWitnesses = false
 
     init(own: ReplicaIdentity, genesis: [Configuration.Member]) {
         known = genesis.isEmpty ? [Configuration.Member(node: own.node, incarnation: own.incarnation)] : genesis
+    }
+
+    /// A former member does not count. Nothing would ever correct what it has said last.
+    mutating func learnLevel(of node: NodeID, from message: Introduction) {
+        let members = message.members.map(\.node)
+        guard members.contains(node) else { return }
+        levels = levels.filter { members.contains($0.key) }
+        levels[node] = message.supportedLevel
     }
 
     mutating func learn(_ replica: ReplicaIdentity) {
@@ -125,7 +133,7 @@ extension Group {
             handle(ofNewer: Configuration(number: configuration, members: message.members))
         case (.notMember, .bootstrapped):
             isLeftOut = own == nil
-            bootstrap.levels[replica.node] = message.supportedLevel
+            bootstrap.learnLevel(of: replica.node, from: message)
             // A learner has never voted. A replica that is named as a voter, but is not a member, has forgotten its votes, and must not join.
             if let own, own.life == identity.life, !own.isVoter { join(askingFirst: replica.node, now, &output) }
         case (_, .bootstrapped):

@@ -15,7 +15,7 @@ extension Group {
         loseMembership(.olderCopy(evidence, rememberedBy: envelope.from.node), now, &output)
         // No other message of this peer is ever handled, and the node's clients need to know which commands the group takes.
         if case .introduction(let message) = envelope.message, message.stage == .bootstrapped {
-            bootstrap.levels[envelope.from.node] = message.supportedLevel
+            bootstrap.learnLevel(of: envelope.from.node, from: message)
         }
         return false
     }
