@@ -36,14 +36,18 @@ extension Group {
             return
         }
         if now >= candidacy.endsAt {
-            self.candidacy = nil
-            // The next candidacy waits for a new random jitter, so that two candidates do not collide again.
-            leaderContact = LeaderContact(at: now - settings.electionTimeout)
+            endCandidacy(now)
             // Parts do not get through to this replica. Another candidate may do better, so this one lets others try first.
             if now >= candidacy.progressAt + settings.transferTimeout { yieldsUntil = now + settings.electionTimeout * 2 }
         } else if now >= candidacy.deadline {
             askAgain(now, &output)
         }
+    }
+
+    /// The next candidacy waits for a new random jitter, so that two candidates do not collide again.
+    private mutating func endCandidacy(_ now: Instant) {
+        candidacy = nil
+        leaderContact = LeaderContact(at: now - settings.electionTimeout)
     }
 
     private mutating func askForVotes(_ now: Instant, _ output: inout Output) {
@@ -120,6 +124,10 @@ extension Group {
         if case .preparing? = candidacy?.phase, message.promised == candidacy?.ballot, waitsForParts {
             candidacyGoesOn(withProgress: false, now)
         }
+        // This replica has missed an election. If it waited for its timeout, it would keep its node's other groups from their turns.
+        if case .preVoting? = candidacy?.phase, message.ballot == candidacy?.ballot, message.promised >= message.ballot {
+            return endCandidacy(now)
+        }
         guard let current = candidacy, message.ballot == current.ballot, message.isGranted, case .preVoting(var granted) = current.phase,
             !granted.contains(voter)
         else { return }
@@ -163,8 +171,7 @@ extension Group {
         highestRoundSeen = max(highestRoundSeen, message.promised.round)
         guard message.promised > message.ballot else { return }
         if candidacy?.ballot == message.ballot {
-            candidacy = nil
-            leaderContact = LeaderContact(at: now - settings.electionTimeout)
+            endCandidacy(now)
         } else if leadership?.ballot == message.ballot {
             stepDown(.higherBallot(message.promised, at: acceptor), now, &output)
         }
