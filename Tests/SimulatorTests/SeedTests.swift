@@ -60,6 +60,11 @@ struct SeedTests {
     /// In this run a member leaves before two nodes without a place have learnt that its program is a newer one.
     @Test func aFormerMemberDoesNotHoldNewerCommandsBack() { expectKept(SimulationOptions(seed: 1_088_425_635_623, profile: .chaos)) }
 
+    /// In this run a member of a new shard is lost before the level is raised.
+    @Test func keysMoveOnceALostMemberIsReplaced() {
+        #expect(expectKept(SimulationOptions(seed: 334_799_044_589, profile: .wan)).statistics.faults["keys moved"] == 3)
+    }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")

@@ -67,7 +67,7 @@ extension Simulation {
 
     /// Does what an operator does once the replica reports that it is an older copy: moves the directory away, starts the node, and asks
     /// the group to replace it.
-    fileprivate func replaceOlderCopy(_ node: SimulatedNode, shard ordinal: Int) {
+    func replaceOlderCopy(_ node: SimulatedNode, shard ordinal: Int) {
         after(.milliseconds(400)) { [self] in
             guard let report = node.life?.shards[ordinal].server.report, report.olderCopy != nil else {
                 return replaceOlderCopy(node, shard: ordinal)

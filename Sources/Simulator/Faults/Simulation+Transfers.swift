@@ -31,6 +31,12 @@ extension Simulation {
         return moves.contains { $0.receiver == cluster.shards[ordinal].id && $0.stage == .finished }
     }
 
+    /// A group raises its feature level only once all members answer, and no keys move before.
+    var isSplitHeldUpByMember: Bool {
+        options.movesKeys && nodes.contains(where: \.isOut)
+            && cluster.shards.indices.contains { leader(ofShard: $0)?.life?.shards[$0].server.report.level == .first }
+    }
+
     /// Whether every shard has its keys.
     var haveKeysMoved: Bool { !options.movesKeys || cluster.shards.indices.dropFirst().allSatisfy(haveKeysMoved) }
 }

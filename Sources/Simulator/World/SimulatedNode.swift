@@ -141,6 +141,7 @@ final class SimulatedNode {
         simulation.note("\(id) ends: \(error)")
         simulation.mix(error.description)
         simulation.endings.append(error.description)
+        if error.description.contains("differs from what a quorum has") { simulation.repairEndsAt = simulation.now + .milliseconds(3_000) }
         if damage != nil, error.kind == .damaged || error.kind == .foreign {
             damage?.isKnown = true
             simulation.count("damage found")

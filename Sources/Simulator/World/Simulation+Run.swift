@@ -63,11 +63,16 @@ extension Simulation {
             checkLiveness(workload, without: [])
         }
         if isBootstrapped, isWhole, options.scenario == nil, !options.changesMembers { checkPartition(workload) }
+        if isSplitHeldUpByMember {
+            forceReplacement()
+            settle()
+        }
         // By then every open request has its answer, because its timeout is over, and every table is committed.
         run(for: cluster.settings.requestTimeout + .milliseconds(500))
         // A command may have been refused late by the shard that had its keys before.
         if options.movesKeys { run(for: cluster.settings.requestTimeout) }
-        if !run(atMost: Self.settlingTime, until: { self.haveKeysMoved }), violations.isEmpty {
+        // Nobody replaces a node whose files are damaged.
+        if !run(atMost: Self.settlingTime, until: { self.haveKeysMoved }), violations.isEmpty, !isSplitHeldUpByMember {
             fail("liveness: all is well, and keys have not moved to their shards\(views)")
         }
         if !run(atMost: Self.settlingTime, until: { self.areTablesEqual }), violations.isEmpty {
@@ -164,11 +169,13 @@ extension Simulation {
 
     /// Every request to any node that is up has to succeed within `answerTime`.
     private func checkLiveness(_ workload: Workload, without down: [SimulatedNode], within answerTime: TimeSpan = answerTime) {
+        // A wrong table is noticed only at certain slots, so its node may have ended just now.
+        if now < repairEndsAt { run(for: repairEndsAt - now) }
         guard violations.isEmpty else { return }
         let needs = nodes.filter { node in !node.isOut && !down.contains { $0 === node } }.flatMap { node in
             workload.last(at: node).map { (call: $0, node: node) }
         }
-        let wrongTablesBefore = wrongTablesFound
+        let repairBefore = repairEndsAt
         var asked = needs.map { ask($0.call, at: $0.node) }
         var askedAt = now
         let isAnswered = run(atMost: answerTime) {
@@ -181,11 +188,8 @@ extension Simulation {
             return asked.allSatisfy { $0.map { self.calls[$0].reply != nil && !self.isRefusedAsBusy($0) } ?? false }
         }
         guard violations.isEmpty else { return }
-        // These commands may have brought the slot at which a wrong table is noticed. Its node starts again.
-        if wrongTablesFound > wrongTablesBefore {
-            run(for: .milliseconds(3_000))
-            return checkLiveness(workload, without: down, within: answerTime)
-        }
+        // These commands may have brought the slot at which a wrong table is noticed. Each is made right, so this ends.
+        if repairEndsAt > repairBefore { return checkLiveness(workload, without: down, within: answerTime) }
         if !isAnswered {
             let open = asked.compactMap { $0 }.filter { calls[$0].reply == nil || isRefusedAsBusy($0) }.map { number in
                 let call = calls[number]
@@ -201,7 +205,4 @@ extension Simulation {
             }
         }
     }
-
-    /// Each is made right, so there are not more of them than rows that faults have spoiled.
-    private var wrongTablesFound: Int { endings.count { $0.contains("differs from what a quorum has") } }
 }

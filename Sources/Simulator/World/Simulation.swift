@@ -24,6 +24,9 @@ package final class Simulation {
     private var journal: [String] = []
     /// The error messages with which storage has ended a process.
     var endings: [String] = []
+    /// When the node that has last found its table wrong has had the time to start again.
+    var repairEndsAt = Instant.zero
+    var isReplacementForced = false
     private static let journalMax = 400
     private static let lineLengthMax = 240
 
