@@ -65,6 +65,9 @@ struct SeedTests {
         #expect(expectKept(SimulationOptions(seed: 334_799_044_589, profile: .wan)).statistics.faults["keys moved"] == 3)
     }
 
+    /// In this run a fetch has long timeouts after a partition, and then turns to a node that is down.
+    @Test func aCandidateDoesNotWaitForADeadPeer() { expectKept(SimulationOptions(seed: 326_990_143_877, profile: .wan)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")

@@ -123,6 +123,8 @@ extension Group {
         highestRoundSeen = max(highestRoundSeen, message.promised.round)
         if case .preparing? = candidacy?.phase, message.promised == candidacy?.ballot, waitsForParts {
             candidacyGoesOn(withProgress: false, now)
+            // The fetch may have turned to a peer that is gone, and would wait for it for seconds.
+            leadIfPromised(now, &output)
         }
         // This replica has missed an election. If it waited for its timeout, it would keep its node's other groups from their turns.
         if case .preVoting? = candidacy?.phase, message.ballot == candidacy?.ballot, message.promised >= message.ballot {
