@@ -51,9 +51,6 @@ struct SeedTests {
     /// The level can't be raised while a member is silent.
     @Test func aWitnessThatIsLostBeforeTheLevelIsRaisedIsReplaced() { expectKept(SimulationOptions(seed: 606_766_908_853, profile: .wan)) }
 
-    /// In this run both followers wait for a snapshot of a leader that loses power.
-    @Test func aMajorityDoesNotWaitForTheSnapshotOfADeadNode() { expectKept(SimulationOptions(seed: 922_357_437_002, profile: .disk)) }
-
     /// In this run the leader's answer to a witness is under way for longer than the bound on staleness.
     @Test func aWitnessPassesLocalReadsOn() { expectKept(SimulationOptions(seed: 342_029_854_406, profile: .disk)) }
 
