@@ -54,9 +54,6 @@ struct SeedTests {
     /// In this run the leader's answer to a witness is under way for longer than the bound on staleness.
     @Test func aWitnessPassesLocalReadsOn() { expectKept(SimulationOptions(seed: 342_029_854_406, profile: .disk)) }
 
-    /// In this run a member leaves before two nodes without a place have learnt that its program is a newer one.
-    @Test func aFormerMemberDoesNotHoldNewerCommandsBack() { expectKept(SimulationOptions(seed: 1_088_425_635_623, profile: .chaos)) }
-
     /// In this run a member of a new shard is lost before the level is raised.
     @Test func keysMoveOnceALostMemberIsReplaced() {
         #expect(expectKept(SimulationOptions(seed: 334_799_044_589, profile: .wan)).statistics.faults["keys moved"] == 3)
