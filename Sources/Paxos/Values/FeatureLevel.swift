@@ -9,12 +9,14 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let first = FeatureLevel(rawValue: 1)
     /// The group keeps its settings in its log.
     package static let replicatedSettings = FeatureLevel(rawValue: 2)
+    /// What release 0.3.0 adds: docs/upgrading.md has the list.
+    package static let third = FeatureLevel(rawValue: 3)
 
     /// The highest level that this program supports.
-    package static let newest = replicatedSettings
+    package static let newest = third
 
     /// The oldest release that supports this level. For a level above `newest`, this program can't know it.
-    package var release: String { self <= .first ? "0.1.0" : "0.2.0" }
+    package var release: String { self <= .first ? "0.1.0" : self <= .replicatedSettings ? "0.2.0" : "0.3.0" }
 
     package static func < (left: FeatureLevel, right: FeatureLevel) -> Bool { left.rawValue < right.rawValue }
 
