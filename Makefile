@@ -12,7 +12,7 @@ DESTDIR ?=
 # Tests over real sockets run after those that compute, which would hold the threads that they wait on.
 SOCKETS = 'TransportTests|GatewayTests'
 # The commit of the last release: docs/upgrading.md.
-RELEASED ?= 18473a9
+RELEASED ?= ef82275
 # For `make simulate`.
 MINUTES ?= 10
 # For `make explore`.
@@ -72,9 +72,10 @@ explore: dependencies ## try everything that can happen to small groups, in ever
 mutants: dependencies ## plant known bugs in a copy, and see that each is found (options: ONLY=name)
 	scripts/mutants $(ONLY)
 
-verify: dependencies ## check formatting, layers and the tree; warnings are errors
+verify: dependencies ## check formatting, layers, the tree and the planted bugs; warnings are errors
 	$(SWIFT) format lint --strict --parallel --recursive $(FORMATTED)
 	scripts/check-tree
+	scripts/mutants --check
 	WARNINGS_AS_ERRORS=1 $(SWIFT) build --build-tests $(LAYERS)
 
 fix: ## format all Swift sources in place
