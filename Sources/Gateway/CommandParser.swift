@@ -7,8 +7,13 @@ final class CommandParser: Sendable {
     let settings: ClusterSettings
     let limits: GatewayLimits
     let wallClockMicroseconds: @Sendable () -> UInt64
+    let random: @Sendable () -> UInt64
 
-    init(settings: ClusterSettings, limits: GatewayLimits, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
+    init(
+        settings: ClusterSettings, limits: GatewayLimits, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
+        random: @escaping @Sendable () -> UInt64
+    ) {
+        self.random = random
         self.settings = settings
         self.limits = limits
         self.wallClockMicroseconds = wallClockMicroseconds

@@ -56,7 +56,8 @@ package final class Gateway: LoopMember {
     package init(
         loop: Loop, shared: SharedGateway, service: any CommandService,
         address: Address, version: String, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
-        scriptEngine: ScriptEngine? = nil, broadcast: @escaping (Broadcast) -> Void = { _ in }
+        scriptEngine: ScriptEngine? = nil, broadcast: @escaping (Broadcast) -> Void = { _ in },
+        random: @escaping @Sendable () -> UInt64 = { .random(in: .min ... .max) }
     ) {
         self.loop = loop
         self.shared = shared
@@ -65,7 +66,7 @@ package final class Gateway: LoopMember {
         settings = shared.settings
         limits = shared.limits
         options = shared.options.withLock { $0 }
-        parser = CommandParser(settings: settings, limits: limits, wallClockMicroseconds: wallClockMicroseconds)
+        parser = CommandParser(settings: settings, limits: limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
         replyEstimate = ReplyEstimate(valueBytesMax: settings.valueBytesMax)
         clock = CommandClock(
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)

@@ -95,20 +95,20 @@ extension CommandParser {
         return (try keys(arguments, place + 1...last), last + 1)
     }
 
-    private static var seed: Int64 { .random(in: .min ... .max) }
+    private var seed: Int64 { Int64(bitPattern: random()) }
 
     /// `command key [count [word]]`. A negative count allows the same member several times.
     func random(_ kind: Collection.Kind, _ arguments: Arguments, _ word: StaticString?) throws(RequestError) -> Action {
         let key = try key(arguments, 1)
         guard arguments.count > 2 else {
-            return act(.random, key, numbers: [Int64(kind.rawValue), Self.seed, 1, 0, 1], .value)
+            return act(.random, key, numbers: [Int64(kind.rawValue), seed, 1, 0, 1], .value)
         }
         let count = try arguments.number(at: 2)
         guard count >= -Int64.max / 2, count <= Int64.max / 2 else { throw RequestError("ERR value is out of range") }
         let withValues = arguments.count > 3
         if withValues { guard let word, arguments.count == 4, arguments.isWord(3, word) else { throw .syntax } }
         let form: OutcomeForm = withValues ? (kind == .sortedSet ? .scored : .pairs) : .values
-        return act(.random, key, numbers: [Int64(kind.rawValue), Self.seed, count, withValues ? 1 : 0, 0], form)
+        return act(.random, key, numbers: [Int64(kind.rawValue), seed, count, withValues ? 1 : 0, 0], form)
     }
 
     /// `command key cursor [MATCH pattern] [COUNT count] [NOVALUES | NOSCORES]`
@@ -181,9 +181,9 @@ extension CommandParser {
     private func popMembers(_ arguments: Arguments) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .syntax }
         let key = try key(arguments, 1)
-        guard arguments.count == 3 else { return act(.setPop, key, numbers: [Self.seed, 1, 1], .value) }
+        guard arguments.count == 3 else { return act(.setPop, key, numbers: [seed, 1, 1], .value) }
         guard let count = arguments.integer(2), count >= 0 else { throw RequestError("ERR value is out of range, must be positive") }
-        return act(.setPop, key, numbers: [Self.seed, count, 0], .set)
+        return act(.setPop, key, numbers: [seed, count, 0], .set)
     }
 
     // MARK: - Sorting

@@ -1,4 +1,3 @@
-import Dispatch
 import KeyValue
 import NIOCore
 import Paxos
@@ -13,7 +12,7 @@ enum LoadedLibrary: Sendable {
     init(_ source: [UInt8], engine: ScriptEngine, machine: ScriptMachine) {
         do throws(RequestError) {
             let name = try Self.name(source)
-            let caller = LoadingCaller(endsAt: .now() + .nanoseconds(Int(engine.timeMax.nanoseconds)), log: engine.log)
+            let caller = LoadingCaller(engine)
             guard case .reply(let reply) = machine.loadLibrary(Script(source).body, hash: SHA1.hexadecimal(source), for: caller) else {
                 throw RequestError("ERR FUNCTION LOAD timeout, or too much memory")
             }
@@ -68,15 +67,17 @@ enum LoadedLibrary: Sendable {
 
 /// A library reaches no keys while it is loaded.
 private final class LoadingCaller: ScriptCaller {
-    private let endsAt: DispatchTime
+    private let thread: any ScriptThread
+    private let endsAt: NIODeadline
     private let write: @Sendable (String) -> Void
 
-    init(endsAt: DispatchTime, log: @escaping @Sendable (String) -> Void) {
-        self.endsAt = endsAt
-        write = log
+    init(_ engine: ScriptEngine) {
+        thread = engine.thread
+        endsAt = thread.now + .nanoseconds(engine.timeMax.nanoseconds)
+        write = engine.log
     }
 
-    var shouldStop: Bool { DispatchTime.now() > endsAt }
+    var shouldStop: Bool { thread.now > endsAt }
     func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8] { Array("-ERR no command can be called here\r\n".utf8) }
     func log(level: Int, _ text: String) { write("function library: \(text)") }
 }

@@ -1,4 +1,3 @@
-import Dispatch
 import KeyValue
 import NIOCore
 import Paxos
@@ -29,7 +28,7 @@ final class ProcedureRun {
     /// What a script has selected.
     private var database = Database.first
     private var wasDenied = false
-    private let endsAt: DispatchTime
+    private let endsAt: NIODeadline
     private let killCount: Int
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
@@ -44,7 +43,7 @@ final class ProcedureRun {
         stateMachine = StateMachine(valueBytesMax: engine.parser.settings.valueBytesMax)
         found = FoundRows(at: time, source: rows)
         self.rows = StagedRows(over: found)
-        endsAt = .now() + .nanoseconds(Int(engine.timeMax.nanoseconds))
+        endsAt = engine.thread.now + .nanoseconds(engine.timeMax.nanoseconds)
         killCount = engine.killCount.load(ordering: .relaxed)
     }
 
@@ -135,7 +134,7 @@ final class ProcedureRun {
             let stored = rows.isAnew ? 0 : try storedSizes()[Int(database.number)]
             reply.write(.outcome(.integer(max(0, stored + rows.added(to: database)))), in: form, as: version)
         case .query(.randomKey(_, let database), let form):
-            reply.write(.outcome(try answerOfAll(.randomKey(seed: .random(in: 0...UInt64.max), in: database))), in: form, as: version)
+            reply.write(.outcome(try answerOfAll(.randomKey(seed: engine.parser.random(), in: database))), in: form, as: version)
         case .keys(let pattern, let database): reply.write(.array(try allKeys(pattern, in: database).map { .bulk($0) }), as: version)
         case nil: reply.write(try answer(command, arguments), as: version)
         default: throw .notAllowed
@@ -288,7 +287,7 @@ extension ProcedureRun: ScriptCaller {
         guard stopReason == nil, !isUnavailable else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
-        } else if DispatchTime.now() > endsAt {
+        } else if engine.thread.now > endsAt {
             stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout"
         }
         return stopReason != nil

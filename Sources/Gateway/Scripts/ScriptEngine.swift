@@ -1,4 +1,3 @@
-import Dispatch
 import KeyValue
 package import NIOCore
 import Paxos
@@ -25,7 +24,7 @@ package final class ScriptEngine: Sendable {
     /// Memory for the variables of a script, in bytes. A script that needs more is ended.
     let memoryMax: Int
     let log: @Sendable (String) -> Void
-    private let queue = DispatchQueue(label: "scripts")
+    let thread: any ScriptThread
     private let machine: Mutex<ScriptMachine>
     private let users = Mutex(Users.everybody)
     private let onDenial = Mutex(DenialHandler())
@@ -35,9 +34,11 @@ package final class ScriptEngine: Sendable {
 
     package init(
         cluster: ClusterDescription, limits: GatewayLimits = GatewayLimits(), wallClockMicroseconds: @escaping @Sendable () -> UInt64,
-        log: @escaping @Sendable (String) -> Void = { _ in }
+        log: @escaping @Sendable (String) -> Void = { _ in }, thread: (any ScriptThread)? = nil,
+        random: @escaping @Sendable () -> UInt64 = { .random(in: .min ... .max) }
     ) {
-        parser = CommandParser(settings: cluster.settings, limits: limits, wallClockMicroseconds: wallClockMicroseconds)
+        parser = CommandParser(settings: cluster.settings, limits: limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
+        self.thread = thread ?? DispatchScriptThread()
         shardCount = Atomic(cluster.shards.count)
         timeMax = TimeSpan(nanoseconds: cluster.settings.requestTimeout.nanoseconds / 2)
         memoryMax = 64 << 20
@@ -62,31 +63,25 @@ package final class ScriptEngine: Sendable {
 
     /// Answers with an error if the source can't be compiled.
     func compile(_ source: [UInt8], hash: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<[UInt8]?> {
-        let promise = eventLoop.makePromise(of: [UInt8]?.self)
-        queue.async { [self] in promise.succeed(machine.withLock { $0.compile(Script(source).body, hash: hash) }) }
-        return promise.futureResult
+        thread.submit(for: eventLoop) { [self] in machine.withLock { $0.compile(Script(source).body, hash: hash) } }
     }
 
     /// The library that the source defines, or an error in RESP.
     func library(_ source: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<LoadedLibrary> {
-        let promise = eventLoop.makePromise(of: LoadedLibrary.self)
-        queue.async { [self] in promise.succeed(machine.withLock { LoadedLibrary(source, engine: self, machine: $0) }) }
-        return promise.futureResult
+        thread.submit(for: eventLoop) { [self] in machine.withLock { LoadedLibrary(source, engine: self, machine: $0) } }
     }
 
     fileprivate func run(_ procedure: Procedure, at time: UInt64, _ keys: [KeyRange], _ rows: WaitedRows) -> EventLoopFuture<
         ProcedureResult?
     > {
-        let promise = rows.eventLoop.makePromise(of: ProcedureResult?.self)
         running.add(1, ordering: .relaxed)
-        queue.async { [self] in
+        return thread.submit(for: rows.eventLoop) { [self] in
             let result = machine.withLock { machine in
                 ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: machine).result()
             }
             running.subtract(1, ordering: .relaxed)
-            promise.succeed(result)
+            return result
         }
-        return promise.futureResult
     }
 
     /// Carries out the procedures of one shard: the first one, which may still have the keys of the others.
@@ -107,13 +102,14 @@ private final class ShardScripts: ProcedurePort {
     }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        let rows = WaitedRows(eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop))
+        let rows = WaitedRows(thread: engine.thread, eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop))
         engine.run(procedure, at: time, keys, rows).assumeIsolated().whenSuccess(completion)
     }
 }
 
 /// The rows of the event loop, for a thread that waits for them.
 struct WaitedRows: Sendable {
+    let thread: any ScriptThread
     let eventLoop: any EventLoop
     let rows: NIOLoopBound<any ProcedureRows>
 
@@ -128,9 +124,7 @@ struct WaitedRows: Sendable {
     private func wait<Value: Sendable>(
         _ ask: @escaping @Sendable (any ProcedureRows, @escaping (Value?) -> Void) -> Void
     ) throws(RowsUnavailable) -> Value {
-        let promise = eventLoop.makePromise(of: Value?.self)
-        eventLoop.execute { ask(rows.value) { promise.succeed($0) } }
-        guard let value = try? promise.futureResult.wait() else { throw RowsUnavailable() }
+        guard let value: Value = thread.wait(on: eventLoop, { ask(rows.value, $0) }) else { throw RowsUnavailable() }
         return value
     }
 }
