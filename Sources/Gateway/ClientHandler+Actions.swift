@@ -31,7 +31,8 @@ extension ClientHandler {
             }
             ring.set(shard: shard, of: sequence)
         case .mutation(let mutation, let form):
-            guard let sequence = begin(action, .mutation, form, client) else { return }
+            // A change of all shards takes several steps, which no command of this client may overtake.
+            guard let sequence = begin(action, mutation.isClusterWide ? .alone : .mutation, form, client) else { return }
             let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] in completed(sequence, $0, isQuery: false) }
             ring.set(shard: shard, of: sequence)
         case .blocked(let request):
@@ -63,7 +64,7 @@ extension ClientHandler {
             guard let sequence = begin(action, .query, .value, client) else { return }
             loadScript(source, sequence)
         case .loadLibrary(let source, let replaces):
-            guard let sequence = begin(action, .mutation, .value, client) else { return }
+            guard let sequence = begin(action, .alone, .value, client) else { return }
             loadLibrary(source, replaces: replaces, sequence)
         case .administration(let request):
             // Answered in its turn like a query.

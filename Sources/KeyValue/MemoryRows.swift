@@ -29,6 +29,8 @@ package struct MemoryRows: Rows, Sendable {
 
     package mutating func advance(to time: UInt64) { self.time = max(self.time, time) }
 
+    package mutating func forgetTime() { time = 0 }
+
     package func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let row = existing(key) else { return nil }
         guard row.kind == nil else { throw WrongKind() }

@@ -62,7 +62,10 @@ extension Mutation {
     }
 
     /// The feature level that a group must have for this command.
-    package var neededLevel: UInt16 { kind.neededLevel }
+    package var neededLevel: UInt16 {
+        if case .transfer(let command) = self { return command.neededLevel }
+        return kind.neededLevel
+    }
 
     var kind: Kind {
         switch self {

@@ -31,6 +31,8 @@ package protocol ReadableRows {
 /// The same rows, as the state machine changes them. A node keeps them in SQLite, and the reference table in memory.
 package protocol Rows: ReadableRows {
     mutating func advance(to time: UInt64)
+    /// No key counts as expired until the next `advance`, which has to follow within the same command.
+    mutating func forgetTime()
     /// If the key exists, replaces its value, expiry and modified slot; the row keeps its id and created slot. Otherwise inserts a row with
     /// the id `largestID + 1`.
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws

@@ -31,6 +31,7 @@ package struct StagedRows<Base: ReadableRows>: Rows {
 
     /// The log's time is that of the whole transaction.
     package mutating func advance(to time: UInt64) {}
+    package mutating func forgetTime() {}
 
     package func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let change = changes[key] else { return isAnew ? nil : try base.value(of: key) }

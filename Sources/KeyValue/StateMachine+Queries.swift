@@ -4,7 +4,7 @@ extension StateMachine {
 
     /// Answers from the current rows. Throws only the errors of `rows`. `time` is the group's, and only counts for how long a key will live.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
-        guard transfers.isEmpty || transfers.serves(.query(query)) else { return .failed(.keysElsewhere) }
+        guard transfers.servesAll || transfers.serves(.query(query)) else { return .failed(.keysElsewhere) }
         do { return try answerKnown(query, from: rows, at: time) } catch is WrongKind { return .failed(.wrongKind) }
     }
 
@@ -75,7 +75,7 @@ extension StateMachine {
         var draw = RandomKey(seed: seed)
         let size = rows.size(of: database)
         guard size > 0 else { return nil }
-        if transfers.isEmpty, size == rows.count { return try draw.draw(from: rows) }
+        if transfers.servesAll, size == rows.count { return try draw.draw(from: rows) }
         func isWanted(_ key: [UInt8]) -> Bool { Database(of: key) == database && transfers.serves(key) }
         for _ in 0..<64 { if let key = try draw.draw(from: rows), isWanted(key) { return key } }
         var page = try rows.keys(after: 0, limit: Self.scanCountMax)
@@ -117,7 +117,7 @@ extension StateMachine {
         let found = try rows.keys(after: after, limit: limit)
         let isLast = found.count < limit || found.last.map { $0.id >= rows.largestID } ?? true
         let next = isLast ? 0 : found.last?.id ?? 0
-        var keys = transfers.isEmpty ? found.map(\.key) : found.map(\.key).filter(transfers.shows)
+        var keys = transfers.servesAll ? found.map(\.key) : found.map(\.key).filter(transfers.shows)
         if let database, rows.size(of: database) != rows.count { keys = keys.filter { Database(of: $0) == database } }
         if let glob = pattern.map({ Glob($0) }) { keys = keys.filter { glob.matches(database == nil ? $0 : Database.name(of: $0)) } }
         if let kind { keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false } }

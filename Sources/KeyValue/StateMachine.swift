@@ -30,14 +30,19 @@ package struct StateMachine: Hashable, Sendable {
         if case .removeExpired(let keys) = command.mutation {
             return keys.isEmpty ? .done : .integer(try removeExpired(keys, slot: slot, from: &rows))
         }
+        // The leader proposes it, without a session.
+        if case .transfer(.claim(let keys, let isAwaited)) = command.mutation {
+            return try Self.perform(.claim(keys, isAwaited: isAwaited), slot: slot, &transfers, on: &rows)
+        }
         switch sessions.admit(command, stamp: stamp) {
         case .settled(let outcome): return outcome
         case .fresh(let place):
             let outcome: Outcome =
                 switch command.mutation {
+                case .transfer(.libraries(let attempt, let change)) where transfers.isCopying(attempt): libraries.apply(change)
                 case .transfer(let command): try Self.perform(command, slot: slot, &transfers, on: &rows)
                 case .changeLibraries(let change): libraries.apply(change)
-                case let mutation where !transfers.isEmpty && !transfers.serves(.mutation(mutation)): .failed(.keysElsewhere)
+                case let mutation where !transfers.servesAll && !transfers.serves(.mutation(mutation)): .failed(.keysElsewhere)
                 case .transaction(let transaction): try perform(transaction, slot: slot, on: &rows)
                 default: try perform(command.mutation, slot: slot, on: &rows)
                 }

@@ -29,5 +29,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 8, name: "V0008_collections", release: "0.2.0", sql: PackageResources.V0008_collections_sql),
         Migration(number: 9, name: "V0009_transfers", release: "0.2.0", sql: PackageResources.V0009_transfers_sql),
         Migration(number: 10, name: "V0010_databases", release: "0.2.0", sql: PackageResources.V0010_databases_sql),
+        Migration(number: 11, name: "V0011_key_range", release: "0.3.0", sql: PackageResources.V0011_key_range_sql),
     ]
 }

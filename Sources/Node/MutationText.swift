@@ -61,7 +61,10 @@ enum MutationText {
         case .handOver(let receiver, _): "hand keys over to shard number \(receiver)"
         case .remove(let receiver, _): "delete keys that shard number \(receiver) has now"
         case .prepare(_, let keys): "get the keys from \(KeyText.quoted(keys.lower)) on from another shard"
-        case .put(_, let rows): "copy \(rows.count) rows of keys from another shard"
+        case .claim(let keys, let isAwaited):
+            "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
+        case .libraries: "copy function libraries from another shard"
+        case .put(_, let rows, _): "copy \(rows.count) rows of keys from another shard"
         case .open: "serve keys that have come from another shard"
         }
     }

@@ -57,9 +57,12 @@ final class EarlyCommands {
         return all.filter { $0.level <= status.level.rawValue }.map(\.waiting)
     }
 
-    private func refusal(_ level: UInt16) -> ServiceReply {
-        let release = FeatureLevel(rawValue: level).release
-        return .failed(
-            .unavailable("this command can be used once every node runs decree \(release) or newer: decree status says which do not"))
+    private func refusal(_ level: UInt16) -> ServiceReply { .failed(.below(FeatureLevel(rawValue: level))) }
+}
+
+extension ServiceFailure {
+    /// The group has not reached this level.
+    static func below(_ level: FeatureLevel) -> ServiceFailure {
+        .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")
     }
 }

@@ -60,14 +60,19 @@ extension Replica {
     private func say(expired keys: [[UInt8]] = []) {
         guard status.leads != nil, let time = clock.time(at: timing.now) else { return }
         expiry.says(time)
-        if keys.isEmpty, let last = proposals.last, last.session == .none {
+        if keys.isEmpty, let last = proposals.last, last.session == .none, SessionCommand.needsTime(last.command) {
             // It only has to be said later.
             var command = last.command
             SessionCommand.write(time: time, into: &command)
             proposals[proposals.count - 1] = Proposal(origin: last.origin, session: .none, sequence: 0, command: command)
             return
         }
-        let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .removeExpired(keys: keys), time: time).bytes
+        proposeOwn(.removeExpired(keys: keys), time: time)
+    }
+
+    /// Proposes a command of the leader itself. It belongs to no session, and is lost with the leadership.
+    func proposeOwn(_ mutation: Mutation, time: UInt64 = 0) {
+        let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time).bytes
         proposals.append(Proposal(origin: group.identity.node, session: .none, sequence: 0, command: command))
         proposalBytes += command.count
         timing.requestTurn()

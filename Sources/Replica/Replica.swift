@@ -28,6 +28,8 @@ final class Replica {
 
     var proposals: Deque<Proposal> = []
     var proposalBytes = 0
+    /// Proposals wait, so that keys that move can be copied faster than they change.
+    var holdsProposals: Bool = false
     /// Of the sessions that had something proposed under `orderedBallot`.
     private var sessions: [SessionID: SessionProgress] = [:]
     private var orderedBallot: Ballot?
@@ -63,13 +65,6 @@ final class Replica {
     private struct SessionProgress {
         var lastProposed: UInt64
         var lastApplied: UInt64 = 0
-    }
-
-    struct Proposal {
-        let origin: NodeID
-        let session: SessionID
-        let sequence: UInt64
-        let command: [UInt8]
     }
 
     init(
@@ -347,7 +342,7 @@ final class Replica {
         guard !proposals.isEmpty else { return }
         if status.leads == nil { return refuseProposals() }
         let isNear = isQuorumNear
-        guard !status.hasOpenProposals || !isNear else { return }
+        guard !holdsProposals, !status.hasOpenProposals || !isNear else { return }
         let count = min(status.proposalRoom, proposals.count, isNear ? ProposalPacing.batchMax : .max)
         guard count > 0 else { return }
         var byteRoom = status.proposalByteRoom

@@ -15,7 +15,7 @@ package struct ShardLimits: Hashable, Sendable {
     /// Procedures that wait for their turn at the leader.
     package var proceduresMax = 1024
     /// Elements of a collection that are read at once while keys move to another shard.
-    package var movedElementsMax = 256
+    package var movedElementsMax = 4096
     /// How long the node's session lives without a command, by the log's stamps. The client keeps an idle session alive after a third of
     /// it.
     package var sessionTimeToLive = TimeSpan.milliseconds(600_000)

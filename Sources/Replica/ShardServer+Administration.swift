@@ -29,7 +29,7 @@ extension ShardServer {
 
     private func giveKeys(to receiver: ShardID) -> AdministrationReply {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        guard replica.status.level >= .replicatedSettings else {
+        guard replica.status.level >= .third else {
             return .busy("not every node runs this release yet, or the shard's leader has not heard so; try again")
         }
         defer { followInterest() }

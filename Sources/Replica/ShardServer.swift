@@ -16,11 +16,14 @@ package final class ShardServer {
         package let limits: ShardLimits
         /// The shards that get keys from this one.
         package let receivers: [ShardDescription]
+        /// The keys that the shard has before it is split. Nil for a group that serves any key.
+        package let firstRange: KeyRange?
 
         package init(
             shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings, group: Paxos.Settings = Paxos.Settings(),
-            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = []
+            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], firstRange: KeyRange? = nil
         ) {
+            self.firstRange = firstRange
             self.receivers = receivers
             self.shard = shard
             self.node = node
@@ -55,6 +58,8 @@ package final class ShardServer {
     /// Nodes that do not apply the shard's log.
     private var watchers = ChangeWatchers()
     private(set) lazy var senders = makeSenders()
+    private var claim: RangeClaim?
+    private(set) var nodesWithStreams: [NodeID] = []
     let snapshots: SnapshotExchange
     var hashVotes = TableHashVotes()
     /// The nodes that asked for a hash of the rows, in the order in which the table answers.
@@ -125,6 +130,7 @@ package final class ShardServer {
             replica.status.level >= .replicatedSettings ? replica.tableElectorate : nil
         }
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
+        claim = settings.firstRange.map(makeClaim)
         timing.requestTurn()
     }
 
@@ -162,6 +168,7 @@ package final class ShardServer {
 
     /// `nodes` are those with which this node has streams in both directions. Called at each change.
     package func streamsChanged(with nodes: [NodeID]) {
+        nodesWithStreams = nodes
         replica.streamsChanged(with: nodes)
         carryOutRequests()
         timing.requestTurn()
@@ -257,6 +264,8 @@ package final class ShardServer {
         procedures?.followLeader()
         turns?.followLeader()
         senders.followLeader(replica.status.leads)
+        replica.holdsProposals = senders.holdsWrites
+        claim?.follow(replica.status)
         followInterest()
         for (command, completion) in early.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
         snapshots.leads(replica.status.leads != nil)
@@ -295,7 +304,7 @@ package final class ShardServer {
     private func arm() {
         let deadline = min(
             replica.status.deadline, replica.expiryDeadline, early.deadline, clients.deadline, turns?.deadline ?? .distantFuture,
-            senders.deadline, snapshots.deadline, hashVotes.deadline,
+            senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashVotes.deadline,
             handingOver.first?.deadline ?? .distantFuture)
         guard armedAt.map({ deadline < $0 }) ?? true else { return }
         armedAt = deadline
@@ -341,25 +350,6 @@ package final class ShardServer {
             })
         turns = queue
         return queue
-    }
-
-    private func makeSenders() -> KeySenders {
-        func access(_ receiver: ShardID) -> KeySender.Access {
-            KeySender.Access(
-                write: { [unowned self] in execute(.mutation($0), isLocal: false, completion: $1) },
-                read: { [unowned self] query, completion in
-                    // The table has to report changes from here on.
-                    followInterest()
-                    execute(.query(query), isLocal: true, completion: completion)
-                },
-                receiver: { [unowned self] command, completion in
-                    guard let other = shard(receiver) else { return completion(.failed(.unavailable("there is no such shard"))) }
-                    other.execute(command, isLocal: false, completion: completion)
-                })
-        }
-        return KeySenders(settings.receivers, access, timing, elementsAtOnce: settings.limits.movedElementsMax) { [unowned self] in
-            execute(.query(.transfers), isLocal: false, completion: $0)
-        }
     }
 
     /// Nil if this node can't carry out procedures.

@@ -47,7 +47,7 @@ extension KeyRange {
     }
 
     /// A range as a cluster file has it: a prefix where that says the same.
-    static func text(from lower: [UInt8], to upper: [UInt8]?) -> String {
+    package static func text(from lower: [UInt8], to upper: [UInt8]?) -> String {
         upper == successor(ofPrefix: lower) ? escaped(lower) + "*" : escaped(lower) + ".." + escaped(upper ?? [])
     }
 

@@ -48,6 +48,8 @@ import Testing
                     .string(key: [], value: [], expiresAt: 1, modifiedSlot: 300),
                     .elements(key: bytes("a"), [.init(place: [1], value: nil), .init(place: [2], value: [])]), .removed(key: bytes("a")),
                 ])),
+        .transfer(.claim(.all, isAwaited: false)), .transfer(.claim(KeyBounds(lower: [1], upper: [2]), isAwaited: true)),
+        .transfer(.libraries(attempt: 1, .delete(name: [1]))), .transfer(.put(attempt: 1, [], ignoresExpiry: false)),
         .transfer(.open(attempt: 1, time: 2, slotsBefore: .max)), .deleteDatabase(.first),
     ]
 
@@ -82,7 +84,8 @@ import Testing
     @Test(arguments: mutations) func aCommandComesBackFromItsBytes(mutation: Mutation) throws {
         let command = Self.command(mutation)
         #expect(try SessionCommand(bytes: command.bytes) == command)
-        #expect(SessionCommand.isReadable(command.bytes, atLevel: 2))
+        #expect(SessionCommand.isReadable(command.bytes, atLevel: mutation.neededLevel))
+        #expect(!SessionCommand.isReadable(command.bytes, atLevel: mutation.neededLevel - 1))
     }
 
     @Test(arguments: queries) func aQueryComesBackFromItsBytes(query: Query) throws {

@@ -5,6 +5,7 @@ protocol StringRows: Rows {}
 
 extension StringRows {
     var others: OtherDatabases { OtherDatabases() }
+    mutating func forgetTime() {}
     func collection(of key: [UInt8]) -> Collection? { nil }
     func element(at place: [UInt8], of collection: UInt64) -> [UInt8]? { nil }
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] { [] }

@@ -62,6 +62,47 @@ import Testing
         #expect(try source.run(.set("m1", "too late")) == .failed(.keysElsewhere), "for good")
     }
 
+    @Test mutating func aShardServesOnlyItsRange() throws {
+        try source.run(.transfer(.claim(KeyBounds(lower: bytes("a"), upper: bytes("n")), isAwaited: false)))
+        #expect(try source.value("m1") == "value of m1")
+        #expect(try source.run(.set("n", "elsewhere")) == .failed(.keysElsewhere))
+        #expect(try source.run(.transfer(.begin(receiver: Self.receiver, Self.moved))) == .failed(.keysElsewhere), "it has only a part")
+        #expect(try source.run(.transfer(.prepare(attempt: 9, Self.moved))) == .integer(1))
+        #expect(source.table.rows.count == 3)
+    }
+
+    @Test mutating func aShardThatAwaitsItsKeysNeitherServesNorGivesAny() throws {
+        try target.run(.transfer(.claim(Self.moved, isAwaited: true)))
+        #expect(try target.run(.set("m1", "too early")) == .failed(.keysElsewhere))
+        #expect(try target.run(.transfer(.begin(receiver: 8, KeyBounds(lower: bytes("t"), upper: nil)))) == .failed(.keysElsewhere))
+        #expect(try target.run(.transfer(.prepare(attempt: try begin(), Self.moved))) == .integer(0))
+        try target.run(.transfer(.claim(Self.moved, isAwaited: false)))
+        #expect(try target.run(.set("m1", "too early")) == .failed(.keysElsewhere), "a claim does not end a copy")
+    }
+
+    /// Replicas of release 0.2.0 can't apply them.
+    @Test func whatIsNewNeedsTheThirdLevel() {
+        let new: [TransferCommand] = [.claim(.all, isAwaited: false), .put(attempt: 1, []), .libraries(attempt: 1, .load([], .flush))]
+        #expect(new.allSatisfy { Mutation.transfer($0).neededLevel == 3 })
+        #expect(Mutation.transfer(.put(attempt: 1, [], ignoresExpiry: false)).neededLevel == 2)
+    }
+
+    /// A split would delete its rows.
+    @Test mutating func aShardWithKeysDoesNotAwaitAny() throws {
+        try source.run(.transfer(.claim(Self.moved, isAwaited: true)))
+        #expect(try source.run(.transfer(.prepare(attempt: 9, Self.moved))) == .failed(.shardNotEmpty))
+    }
+
+    @Test func whatIsLeftOfARangeHasExactlyTheOtherKeys() {
+        let ends: [[UInt8]] = [[], [1], [2], [3]]
+        let ranges = ends.flatMap { lower in (ends.filter(lower.precedes) + [nil]).map { KeyBounds(lower: lower, upper: $0) } }
+        for (one, other) in ranges.flatMap({ one in ranges.map { (one, $0) } }) {
+            let rest = one.subtracting(other)
+            #expect(rest.allSatisfy { $0.contains($0.lower) })
+            for key in ends { #expect(rest.contains { $0.contains(key) } == (one.contains(key) && !other.contains(key))) }
+        }
+    }
+
     /// A new leader begins anew. What the one before it has sent, and still sends, must not count.
     @Test mutating func anEarlierAttemptCantOpenTheShard() throws {
         let first = try begin()

@@ -4,35 +4,40 @@ import Replica
 import Sharding
 import Testing
 
-/// A router whose second shard gets its keys from the first. The shards answer when the test says so.
+/// A router over `low`, `middle` from `low`, and `high` from `middle`. The shards are real tables, and answer when the test says so.
 @Suite struct ArrivingShardTests {
     private final class Shard: CommandExecutor {
-        var hasKeys: Bool
-        private(set) var applied: [Command] = []
-        private var waiting: [(command: Command, completion: (ServiceReply) -> Void)] = []
+        let id: ShardID
+        var table = ShardTable()
+        /// This node's own replica, where it is behind.
+        var local: ShardTable?
+        var isDown = false
+        private var waiting: [(command: Command, isLocal: Bool, completion: (ServiceReply) -> Void)] = []
 
-        init(hasKeys: Bool) { self.hasKeys = hasKeys }
+        init(_ name: String) { id = ShardID(name: name) }
 
         func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
-            waiting.append((command, completion))
+            waiting.append((command, isLocal, completion))
         }
 
         /// Answers so many requests, or all. Queries are answered first.
-        func answer(_ count: Int = .max) {
+        func answer(_ count: Int = .max) throws {
+            guard !isDown else { return }
             let answered = waiting.prefix(count)
             waiting.removeFirst(answered.count)
-            for request in answered where request.command.isQuery { reply(to: request) }
-            for request in answered where !request.command.isQuery { reply(to: request) }
+            for case (.query(let query), let isLocal, let completion) in answered {
+                completion(.outcome(try ((isLocal ? local : nil) ?? table).table.answer(query)))
+            }
+            for case (.mutation(let mutation), _, let completion) in answered { completion(.outcome(try table.run(mutation))) }
         }
 
-        /// What the replica of this node knows of moved keys.
-        var transfers: [KeyTransfer] = []
-
-        private func reply(to request: (command: Command, completion: (ServiceReply) -> Void)) {
-            if request.command == .query(.transfers) { return request.completion(.outcome(.values(transfers.map(\.bytes)))) }
-            if hasKeys { applied.append(request.command) }
-            request.completion(.outcome(hasKeys ? .done : .failed(.keysElsewhere)))
+        func timeOut() {
+            let failed = waiting
+            waiting = []
+            for request in failed { request.completion(.failed(.unavailable("no leader"))) }
         }
+
+        func value(_ key: String) -> String? { table.table.rows.row(of: bytes(key)).map { String(decoding: $0.value, as: UTF8.self) } }
 
         func reportChanges(_ isWanted: Bool) {}
         func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
@@ -43,122 +48,224 @@ import Testing
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
     }
 
-    private final class Moments {
-        var waiting: [() -> Void] = []
+    private final class World {
+        var timers: [() -> Void] = []
         var now = Instant.zero
+        var replies: [ServiceReply] = []
     }
 
-    private let former = Shard(hasKeys: true)
-    private let new = Shard(hasKeys: false)
-    private let moments = Moments()
+    private let low = Shard("low")
+    private let middle = Shard("middle")
+    private let high = Shard("high")
+    private let world = World()
     private let router: Router
 
-    init() throws {
+    private static func cluster(_ shards: [(name: String, keys: String, from: String?)]) throws -> ClusterDescription {
         let node = NodeDescription(
             id: NodeID(rawValue: 1), name: "dc1", datacenter: "D", peer: Address(host: "h", port: 1), client: Address(host: "h", port: 2),
             http: nil)
-        let source = ShardID(name: "s1")
-        let shards = [
-            ShardDescription(id: source, name: "s1", keys: try KeyRange(text: "a..m"), preferredLeader: nil),
-            ShardDescription(id: ShardID(name: "s2"), name: "s2", keys: try KeyRange(text: "m..z"), preferredLeader: nil, source: source),
-        ]
-        let cluster = ClusterDescription(name: "demo", nodes: [node], shards: shards, settings: ClusterSettings())
+        let described = try shards.map { name, keys, from in
+            ShardDescription(
+                id: ShardID(name: name), name: name, keys: try KeyRange(text: keys), preferredLeader: nil,
+                source: from.map(ShardID.init(name:)))
+        }
+        return ClusterDescription(name: "demo", nodes: [node], shards: described, settings: ClusterSettings())
+    }
+
+    /// The router begins with a map of `low` alone.
+    init() throws {
         router = Router(
-            cluster: cluster, shards: [former, new], describer: Describer(), random: { 3 },
-            clock: RouterClock(now: { [moments] in moments.now }, later: { [moments] _, body in moments.waiting.append(body) }))
+            cluster: try Self.cluster([("low", "*", nil)]), shards: [low], describer: Describer(), random: { 3 },
+            clock: RouterClock(now: { [world] in world.now }, later: { [world] _, body in world.timers.append(body) }))
     }
 
-    private func moment() {
-        moments.now = moments.now + .milliseconds(5)
-        let waiting = moments.waiting
-        moments.waiting = []
-        for body in waiting { body() }
+    private func takeUpMap(highFrom source: String = "middle") throws {
+        router.use(
+            try Self.cluster([("low", "..m", nil), ("middle", "m..t", "low"), ("high", "t..", source)]), shards: [low, middle, high])
     }
 
-    private func set(_ number: Int) -> Command { .mutation(.increment(key: Array("m".utf8), by: Int64(number))) }
-    private let read = Command.query(.get(key: Array("m".utf8)))
+    private func send(_ request: ServiceRequest) { router.execute(request) { [world] in world.replies.append($0) } }
 
-    private final class Replies { var all: [ServiceReply] = [] }
+    private func append(_ text: String, to key: String) { send(.command(.mutation(.append(key: bytes(key), value: bytes(text))))) }
 
-    @Test func keysAreServedWhereTheyAre() {
-        let replies = Replies()
-        router.execute(.command(set(1))) { replies.all.append($0) }
-        former.answer()
-        #expect(former.applied == [set(1)])
-        (former.hasKeys, new.hasKeys) = (false, true)
-        router.execute(.command(set(2))) { replies.all.append($0) }
-        former.answer()
-        new.answer()
-        #expect(new.applied == [set(2)])
-        router.execute(.command(set(3))) { replies.all.append($0) }
-        new.answer()
-        #expect(new.applied == [set(2), set(3)], "this node knows now")
-        #expect(replies.all == [.outcome(.done), .outcome(.done), .outcome(.done)])
+    /// In each round every shard answers, and 5 ms pass.
+    private func run(rounds: Int = 8) throws {
+        for _ in 0..<rounds {
+            for shard in [low, middle, high] { try shard.answer() }
+            world.now = world.now + .milliseconds(5)
+            let timers = world.timers
+            world.timers = []
+            for body in timers { body() }
+        }
+    }
+
+    private func reply(to request: ServiceRequest) throws -> ServiceReply? {
+        world.replies = []
+        send(request)
+        try run()
+        return world.replies.first
+    }
+
+    private func get(_ key: String) throws -> ServiceReply? { try reply(to: .command(.query(.get(key: bytes(key))))) }
+
+    private func found(_ value: String) -> ServiceReply { .outcome(.value(bytes(value))) }
+
+    /// Returns what finishes the transfer.
+    @discardableResult
+    private func handOver(from lower: String, to upper: String? = nil, _ source: Shard, _ target: Shard) throws -> () throws -> Void {
+        let (keys, receiver) = (KeyBounds(lower: bytes(lower), upper: upper.map(bytes)), target.id.rawValue)
+        try source.table.run(.transfer(.begin(receiver: receiver, keys)))
+        let attempt = source.table.table.appliedUpTo
+        try target.table.run(.transfer(.prepare(attempt: attempt, keys)))
+        try source.table.run(.transfer(.handOver(receiver: receiver, attempt: attempt)))
+        let rows = source.table.table.rows.rows.filter { keys.contains($0.key) }
+        try target.table.run(.transfer(.put(attempt: attempt, rows.map { .string(key: $0.key, value: $0.value, expiresAt: nil) })))
+        return {
+            try target.table.run(.transfer(.open(attempt: attempt, time: 0, slotsBefore: 0)))
+            try source.table.run(.transfer(.remove(receiver: receiver, after: 0)))
+        }
+    }
+
+    @Test func keysAreServedWhereTheyAreThroughTwoSplits() throws {
+        try takeUpMap()
+        append("1", to: "x")
+        try run()
+        #expect(low.value("x") == "1")
+        try handOver(from: "m", low, middle)()
+        append("2", to: "x")
+        try run()
+        #expect(middle.value("x") == "12")
+        try handOver(from: "t", middle, high)()
+        append("3", to: "x")
+        try run()
+        #expect(high.value("x") == "123")
+        #expect(world.replies == [.outcome(.integer(1)), .outcome(.integer(2)), .outcome(.integer(3))])
     }
 
     /// A client sends several commands without waiting for answers. The keys are handed over in between.
-    @Test func commandsKeepTheirOrder() {
-        for number in 1...2 { router.execute(.command(set(number))) { _ in } }
-        former.answer(1)
-        (former.hasKeys, new.hasKeys) = (false, false)
-        router.execute(.command(read)) { _ in }
-        router.execute(.command(set(3))) { _ in }
-        former.answer()
-        router.execute(.command(set(4))) { _ in }
-        new.answer()
-        // Neither has the keys.
-        moment()
-        former.answer()
-        new.hasKeys = true
-        for _ in 0..<3 { new.answer() }
-        #expect(former.applied == [set(1)])
-        #expect(new.applied.filter { !$0.isQuery } == [set(2), set(3), set(4)])
-        #expect(new.applied.contains(read))
+    @Test func commandsKeepTheirOrder() throws {
+        try takeUpMap()
+        #expect(try get("m") == .outcome(.value(nil)))
+        for text in ["1", "2"] { append(text, to: "m") }
+        try low.answer(1)
+        let finish = try handOver(from: "m", low, middle)
+        send(.command(.query(.get(key: bytes("m")))))
+        append("3", to: "m")
+        try low.answer()
+        append("4", to: "m")
+        try run()
+        try finish()
+        try run()
+        #expect(middle.value("m") == "1234")
+        #expect(world.replies.count == 6)
+    }
+
+    /// The new shard has recorded nothing, so it would take the commands.
+    @Test func aRefusalForOtherKeysSendsNothingToAShardWithoutKeys() throws {
+        try low.table.run(.append(key: bytes("x"), value: bytes("old")))
+        try takeUpMap(highFrom: "low")
+        try handOver(from: "m", to: "t", low, middle)()
+        // A script names its first key, and then reads another one.
+        let script = Transaction(conditions: [], commands: [.query(.get(key: bytes("n")))])
+        router.plainShard(low.id)?.execute(.query(.transaction(script)), isLocal: false) { [world] in world.replies.append($0) }
+        try run()
+        #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
+        let finish = try handOver(from: "a", to: "b", low, Shard("other"))
+        let flush = Transaction(conditions: [], commands: [.query(.get(key: bytes("x"))), .mutation(.deleteAll)])
+        #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .outcome(.failed(.keysElsewhere)))
+        try finish()
+        #expect(try get("x") == found("old"))
+        #expect(high.table.table.appliedUpTo == 1, "it has only its session")
+    }
+
+    @Test(arguments: [false, true]) func aFinishedSplitNeedsNoFormerShard(wasUsedBefore: Bool) throws {
+        try low.table.run(.append(key: bytes("x"), value: bytes("kept")))
+        try takeUpMap()
+        if wasUsedBefore { #expect(try get("x") == found("kept")) }
+        try handOver(from: "m", low, middle)()
+        try handOver(from: "t", middle, high)()
+        (low.isDown, middle.isDown) = (true, true)
+        world.now = world.now + .milliseconds(1_000)
+        #expect(try get("x") == found("kept"))
+        #expect(try reply(to: .localQuery(.get(key: bytes("x")))) == found("kept"))
+    }
+
+    @Test func aSplitThatHasNotBegunNeedsNoNewShard() throws {
+        try low.table.run(.append(key: bytes("x"), value: bytes("kept")))
+        try takeUpMap()
+        (middle.isDown, high.isDown) = (true, true)
+        #expect(try get("x") == found("kept"))
+    }
+
+    @Test func theFailureOfTheShardThatHasTheKeysIsTold() throws {
+        try takeUpMap()
+        low.isDown = true
+        #expect(try get("x") == nil)
+        low.timeOut()
+        #expect(world.replies == [.failed(.unavailable("no leader"))])
     }
 
     /// The former shard has handed the keys over, and the replica here has not applied yet that they come. It finds nothing, and refuses nothing.
-    @Test func aLocalReadWaitsUntilTheKeysAreHere() {
-        let replies = Replies()
-        (former.hasKeys, new.hasKeys) = (false, true)
-        router.execute(.localQuery(.get(key: Array("m".utf8)))) { replies.all.append($0) }
-        func answer() { for shard in [former, new, new] { shard.answer() } }
-        answer()
-        #expect(new.applied.isEmpty)
-        let bounds = KeyBounds(lower: Array("m".utf8), upper: nil)
-        for stage in [KeyTransfer.Stage.copying, .handedOver] {
-            new.transfers = [KeyTransfer(receiver: nil, keys: bounds, attempt: 1, stage: stage)]
-            #expect(new.applied.isEmpty)
-            moment()
-            answer()
-        }
-        #expect(new.applied == [read] && replies.all == [.outcome(.done)])
+    @Test(arguments: [false, true]) func aLocalReadWaitsUntilTheKeysAreHere(isScan: Bool) throws {
+        try low.table.run(.append(key: bytes("m"), value: bytes("kept")))
+        try takeUpMap()
+        middle.local = middle.table
+        try handOver(from: "m", low, middle)()
+        let cursor = try #require(ScanCursor(ordinal: 1, after: 0)).rawValue
+        #expect(
+            try reply(to: isScan ? .scan(cursor: cursor, count: 9, pattern: nil, isLocal: true) : .localQuery(.get(key: bytes("m")))) == nil
+        )
+        middle.local = nil
+        try run()
+        let next = try #require(ScanCursor(ordinal: 2, after: 0)).rawValue
+        #expect(world.replies == [isScan ? .outcome(.page(next: next, keys: [bytes("m")])) : found("kept")])
     }
 
-    @Test func aCommandDoesNotWaitForEver() {
-        (former.hasKeys, new.hasKeys) = (false, false)
-        let replies = Replies()
-        router.execute(.command(set(1))) { replies.all.append($0) }
-        for _ in 0..<2_000 where replies.all.isEmpty {
-            former.answer()
-            new.answer()
-            moment()
-        }
-        #expect(replies.all == [.failed(.unavailable("the keys of shard s2 have been moving for too long: nothing happened"))])
+    @Test func aCommandDoesNotWaitForEver() throws {
+        try takeUpMap()
+        try handOver(from: "m", low, middle)
+        append("1", to: "m")
+        try run(rounds: 2_000)
+        #expect(world.replies == [.failed(.unavailable("the keys of shard middle have been moving for too long: nothing happened"))])
     }
 
-    /// `FLUSHDB` names no key, and has to reach those that are still in the other shard.
+    /// `FLUSHALL` names no key. It waits for the hand-over, and has to reach the keys that `high` has yet to get.
     @Test func allKeysAreDeletedWhereTheyAre() throws {
-        let replies = Replies()
-        (former.hasKeys, new.hasKeys) = (false, true)
-        router.execute(.command(.mutation(.deleteAll))) { replies.all.append($0) }
-        for _ in 0..<3 {
-            former.answer()
-            new.answer()
-        }
-        #expect(new.applied == [.mutation(.deleteAll)])
+        for key in ["a", "m", "x"] { try low.table.run(.append(key: bytes(key), value: [1])) }
+        try takeUpMap()
+        let finish = try handOver(from: "m", low, middle)
+        #expect(try reply(to: .command(.mutation(.deleteAll))) == nil)
+        try finish()
+        try run()
+        #expect(world.replies == [.outcome(.done)])
+        #expect([low, middle, high].map(\.table.table.rows.count) == [0, 0, 0])
+    }
+
+    /// The sender may have read the libraries for the last time.
+    @Test func aLibraryThatIsLoadedDuringAHandOverReachesTheNewShard() throws {
+        let library = FunctionLibrary(name: bytes("jobs"), source: bytes("new"), functions: [])
+        try takeUpMap()
+        let finish = try handOver(from: "m", low, middle)
+        #expect(try reply(to: .command(.mutation(.changeLibraries(.load([library], .append))))) == nil)
+        try finish()
+        try run()
+        #expect(world.replies == [.outcome(.done)])
+        #expect([low, middle].map(\.table.table.machine.libraries.all) == [[library], [library]])
+    }
+
+    @Test func aNodeWithAnOldMapDoesNotPassOverMovedKeys() throws {
+        for key in ["a", "m"] { try low.table.run(.append(key: bytes(key), value: [1])) }
+        #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(2)))
+        try handOver(from: "m", low, middle)()
+        let cause = "keys of shard low have moved to a shard that this node does not know yet"
+        #expect(try reply(to: .scan(cursor: 0, count: 9, pattern: nil, isLocal: false)) == .failed(.unavailable("\(cause): try again")))
+        #expect(try reply(to: .count(isLocal: false)) == .failed(.unavailable("\(cause): try again")))
+        let partly = ServiceReply.failed(.indeterminate("\(cause), so the command has reached only the others: try again"))
+        #expect(try reply(to: .command(.mutation(.deleteAll))) == partly)
+        #expect(try reply(to: .command(.mutation(.transaction(Transaction(conditions: [], commands: [.mutation(.deleteAll)]))))) == partly)
+        try takeUpMap()
+        #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(1)))
     }
 }
 
-extension Command {
-    fileprivate var isQuery: Bool { if case .query = self { true } else { false } }
-}
+private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }

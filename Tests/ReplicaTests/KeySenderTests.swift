@@ -82,6 +82,110 @@ struct KeySenderTests {
         }
     }
 
+    /// The receiver's clock is past the times that it has got, and the former shard renews them before they come.
+    @Test func whatHasExpiredIsUpToTheFormerShard() throws {
+        let move = try Move()
+        let fields = (0..<40).map { Array("field \($0)".utf8) }
+        func expire(at time: Int64) throws {
+            try move.source.run(
+                .collection(CollectionCommand(.hashExpire, [Self.key], numbers: TimeToLive.until(time).numbers + [0], items: fields)))
+            try move.source.run(.expire(key: Self.key, .until(time), condition: .always))
+        }
+        try move.source.run(.collection(CollectionCommand(.hashSet, [Self.key], numbers: [0], items: fields.flatMap { [$0, [1]] })))
+        try expire(at: 100)
+        move.target.time = 200
+        move.sender.start()
+        #expect(move.run { move.target.table.rows.allElements.count == 120 })
+        let (id, before) = (try #require(try move.source.table.rows.collection(of: Self.key)).id, try move.source.elements(of: Self.key))
+        try expire(at: 900)
+        let after = try move.source.elements(of: Self.key)
+        let changes = (before + after).map { ElementChange(collection: id, place: $0.place) }
+        move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
+        #expect(move.run { move.sender.stage == .finished })
+        #expect(try move.target.elements(of: Self.key) == after)
+    }
+
+    /// The log of release 0.2.0 may say so. It ended every replica, again at each start.
+    @Test func expiryOfAHalfCopiedHashDoesNotTrap() throws {
+        let move = try Move()
+        let fields = (0..<3).map { Array("field \($0)".utf8) }
+        try move.source.run(.collection(CollectionCommand(.hashSet, [Self.key], numbers: [0], items: fields.flatMap { [$0, [1]] })))
+        try move.source.run(
+            .collection(CollectionCommand(.hashExpire, [Self.key], numbers: TimeToLive.until(100).numbers + [0], items: fields)))
+        var header = try #require(try move.source.table.rows.collection(of: Self.key))
+        header.count = 1
+        let elements = try move.source.elements(of: Self.key).map { TransferredRow.ChangedElement(place: $0.place, value: $0.value) }
+        let rows: [TransferredRow] = [.collection(key: Self.key, header, expiresAt: nil, isNew: true), .elements(key: Self.key, elements)]
+        try move.target.run(.transfer(.prepare(attempt: 1, .all)))
+        try move.target.run(.transfer(.put(attempt: 1, rows, ignoresExpiry: false)))
+        move.target.time = 200
+        try move.target.run(.removeExpired(keys: [Self.key]))
+        #expect(move.target.table.rows.count == 0)
+    }
+
+    /// The collection is small by the time that both keys are read, so it is copied whole under its new name.
+    @Test func aRenamedCollectionLeavesNothingUnderItsFormerKey() throws {
+        let (move, other) = (try Move(), Array("m2".utf8))
+        let members = (0..<15).map { Array("member \($0)".utf8) }
+        try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: members)))
+        let (id, before) = (try #require(try move.source.table.rows.collection(of: Self.key)).id, try move.source.elements(of: Self.key))
+        move.sender.start()
+        #expect(try move.run { try !move.target.elements(of: Self.key).isEmpty })
+        try move.source.run(.collection(CollectionCommand(.setRemove, [Self.key], items: Array(members.dropFirst(2)))))
+        try move.source.run(.rename(key: Self.key, destination: other, replaces: true))
+        try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: [Array("new".utf8)])))
+        let changes = before.map { ElementChange(collection: id, place: $0.place) }
+        move.sender.changed(KeyChanges([Self.key, other].map { KeyChange(key: $0, events: []) }, elements: changes))
+        let expected = try [Self.key, other].map(move.source.elements)
+        #expect(move.run { move.sender.stage == .finished })
+        #expect(try [Self.key, other].map(move.target.elements) == expected)
+    }
+
+    @Test func theLibrariesAreThoseOfTheHandOver() throws {
+        func library(_ name: String, _ source: String) -> FunctionLibrary {
+            FunctionLibrary(name: Array(name.utf8), source: Array(source.utf8), functions: [])
+        }
+        let move = try Move()
+        try move.source.run(.changeLibraries(.load([library("a", "old"), library("b", "deleted")], .append)))
+        move.sender.start()
+        #expect(move.run { move.target.table.machine.libraries.all.count == 2 })
+        try move.source.run(.changeLibraries(.load([library("a", "new")], .flush)))
+        #expect(move.run { move.sender.stage == .finished })
+        #expect(move.target.table.machine.libraries.all == [library("a", "new")])
+        let attempt = try #require(move.target.table.machine.transfers.incoming).attempt
+        #expect(
+            try move.target.run(.transfer(.libraries(attempt: attempt, .load([], .flush)))) == .failed(.transferOutdated), "it comes late")
+    }
+
+    /// Clients add more in each step than a step copies, unless the sender holds them back.
+    @Test(arguments: [false, true]) func writersThatAreFasterThanTheCopyAreSlowedDown(isOneList: Bool) throws {
+        let move = try Move()
+        var number = 0
+        func write() throws {
+            number += 1
+            guard isOneList else {
+                let pairs = (0..<3).map { Mutation.Pair(key: Array("m\(number).\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
+                try move.source.run(.setMany(pairs: pairs))
+                return move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
+            }
+            try move.source.run(
+                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [1], count: 20))))
+            let id = try #require(try move.source.table.rows.collection(of: Self.key)).id
+            let last = move.source.table.rows.elements(in: ElementRange(from: [1], to: [2], isReversed: true), of: id, limit: 20)
+            let changes = last.map { ElementChange(collection: id, place: $0.place) }
+            move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
+        }
+        try write()
+        move.sender.start()
+        let isFinished = try move.run(steps: 3_000) {
+            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
+            return move.sender.stage == .finished
+        }
+        #expect(isFinished)
+        let count = try move.target.table.rows.collection(of: Self.key)?.count ?? move.target.table.rows.count
+        #expect(Int(count) == number * (isOneList ? 20 : 3))
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()
@@ -99,8 +203,8 @@ struct KeySenderTests {
 private final class Move: TimingPort {
     private static let receiver = ShardID(name: "new")
 
-    var source = Table()
-    var target = Table()
+    var source = ShardTable()
+    var target = ShardTable()
     /// The source before something was deleted, whose elements are still there.
     var deleted: ReferenceTable?
     private(set) var sender: KeySender!
@@ -118,14 +222,14 @@ private final class Move: TimingPort {
                 guard case .mutation(let mutation) = command else { return }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
             })
-        sender = KeySender(shard, access, self, elementsAtOnce: 10)
+        sender = KeySender(shard, access, self, elementsAtOnce: 10, holdMax: .milliseconds(1_000))
     }
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }
 
     /// Lets one thing happen after the other until `isReached`, or for a bounded number of steps.
-    func run(until isReached: () throws -> Bool) rethrows -> Bool {
-        for _ in 0..<1_000 {
+    func run(steps: Int = 1_000, until isReached: () throws -> Bool) rethrows -> Bool {
+        for _ in 0..<steps {
             if try isReached() { return true }
             if pending.isEmpty {
                 now = max(now, min(sender.deadline, now + .milliseconds(1_000)))
@@ -156,31 +260,4 @@ private final class Move: TimingPort {
     func random() -> UInt64 { 4 }
     func requestTurn() {}
     func wake(at instant: Instant) {}
-}
-
-/// A shard with one client.
-private struct Table {
-    private static let session = SessionID(node: 1, random: 7)
-
-    private(set) var table = ReferenceTable()
-    private var sequence: UInt64 = 0
-
-    init() { _ = try? send(.openSession(timeToLive: 10_000)) }
-
-    @discardableResult
-    mutating func run(_ mutation: Mutation) throws -> Outcome {
-        sequence += 1
-        return try send(mutation)
-    }
-
-    func elements(of key: [UInt8]) throws -> [Element] {
-        guard let collection = try table.rows.collection(of: key) else { return [] }
-        return table.rows.elements(in: ElementRange(from: [0], to: [255]), of: collection.id, limit: 1_000)
-    }
-
-    private mutating func send(_ mutation: Mutation) throws -> Outcome {
-        let command = SessionCommand(
-            session: Self.session, sequence: sequence, answeredBelow: max(sequence, 1), previous: 0, mutation: mutation, time: 0)
-        return try table.apply(command, slot: table.appliedUpTo + 1, stamp: 1_000)
-    }
 }

@@ -350,6 +350,23 @@ import Testing
         #expect(recorder.seen.expiries.suffix(3).map(\.expired) == [[bytes("k")], [], [bytes("k")]])
     }
 
+    /// The shard that serves a key may have renewed its time.
+    @Test func aKeyExpiresOnlyWhileItIsServed() throws {
+        let recorder = Recorder()
+        let replica = try replicas.open(recorder)
+        let row = TransferredRow.string(key: bytes("k"), value: [], expiresAt: 15)
+        replica.table.apply([opening, entry(2, .transfer(.prepare(attempt: 1, .all))), entry(3, .transfer(.put(attempt: 1, [row])))])
+        replica.table.findExpired(at: 100, anew: true)
+        #expect(recorder.seen.expiries.last?.expired == [])
+        replica.table.apply([entry(4, .transfer(.open(attempt: 1, time: 100, slotsBefore: 0)))])
+        #expect(recorder.seen.expiries.last == TableExpiry(time: 100, next: 100, expired: nil), "the leader has to ask again")
+        replica.table.findExpired(at: 100, anew: false)
+        #expect(recorder.seen.expiries.last?.expired == [bytes("k")])
+        replica.table.apply([entry(5, .transfer(.begin(receiver: 1, .all))), entry(6, .transfer(.handOver(receiver: 1, attempt: 5)))])
+        replica.table.findExpired(at: 100, anew: true)
+        #expect(recorder.seen.expiries.last?.expired == [])
+    }
+
     /// The hash lives on, and is no string. Its row is in the file alone.
     @Test func aHashOutlivesItsFirstField() throws {
         var replicas = replicas

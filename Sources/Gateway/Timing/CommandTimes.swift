@@ -17,7 +17,11 @@ extension CommandKind {
             case .query: self = .read
             case .mutation: self = .write
             case .procedure: self = .script
-            case .alone: self = .other
+            case .alone:
+                switch action {
+                case .mutation, .loadLibrary: self = .write
+                default: self = .other
+                }
             }
         }
     }

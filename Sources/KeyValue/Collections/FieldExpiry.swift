@@ -79,7 +79,8 @@ extension OpenCollection {
     mutating func removeField(_ field: Element, from rows: inout some Rows) throws {
         try setExpiry(nil, ofFieldAt: field.place, in: &rows)
         try remove(field, from: &rows)
-        header.count -= 1
+        // Release 0.2.0 has logged expiry for half-copied hashes, which have more fields than their rows say. The next copy replaces them.
+        header.count -= min(header.count, 1)
     }
 }
 

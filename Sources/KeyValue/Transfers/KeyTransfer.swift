@@ -1,23 +1,6 @@
-/// The keys from `lower` on that are below `upper`. Without `upper` there is no end.
-package struct KeyBounds: Hashable, Sendable {
-    package let lower: [UInt8]
-    package let upper: [UInt8]?
-
-    package init(lower: [UInt8], upper: [UInt8]?) {
-        self.lower = lower
-        self.upper = upper
-    }
-
-    package func contains(_ key: [UInt8]) -> Bool { !key.precedes(lower) && (upper.map(key.precedes) ?? true) }
-
-    func contains(_ other: KeyBounds) -> Bool {
-        guard !other.lower.precedes(lower) else { return false }
-        guard let upper else { return true }
-        return other.upper.map { !upper.precedes($0) } ?? false
-    }
-}
-
 /// Keys that move from one shard to another while both serve (docs/protocol.md, "Moving keys"). Both shards have a record of it.
+///
+/// A shard's first range is recorded as keys that come to it, without an attempt.
 package struct KeyTransfer: Hashable, Sendable {
     /// The numbers are part of the disk format.
     package enum Stage: UInt8, Hashable, Sendable {
@@ -47,6 +30,9 @@ package struct KeyTransfer: Hashable, Sendable {
         self.stage = stage
         self.slotsBefore = slotsBefore
     }
+
+    /// The range with which the shard has begun, or for which it waits. No keys have been copied.
+    package var isFirstRange: Bool { attempt == 0 }
 
     /// Whether this shard serves a key, as far as this transfer goes.
     func serves(_ key: [UInt8]) -> Bool {
@@ -88,25 +74,40 @@ extension KeyTransfer {
 /// All transfers of a shard's keys. They are replicated state beside its rows.
 package struct KeyTransfers: Hashable, Sendable {
     /// First the one that has brought keys here, then ascending by receiver.
-    package private(set) var all: [KeyTransfer]
+    package let all: [KeyTransfer]
+    /// Most shards of small clusters need not look at a command's keys.
+    let servesAll: Bool
 
-    package init(_ all: [KeyTransfer] = []) { self.all = all.sorted { Self.order($0) < Self.order($1) } }
+    package init(_ all: [KeyTransfer] = []) {
+        self.all = all.sorted { Self.order($0) < Self.order($1) }
+        servesAll = all.allSatisfy { $0.receiver == nil && $0.stage >= .handedOver && $0.keys == .all }
+    }
 
     private static func order(_ transfer: KeyTransfer) -> Int64 { transfer.receiver.map(Int64.init) ?? -1 }
-
-    var isEmpty: Bool { all.isEmpty }
 
     /// Keys come from another shard, which still serves them.
     var isArriving: Bool { incoming.map { $0.stage < .handedOver } ?? false }
 
-    var incoming: KeyTransfer? { all.first.flatMap { $0.receiver == nil ? $0 : nil } }
+    /// Whether this attempt may still write into the shard.
+    func isCopying(_ attempt: UInt64) -> Bool { incoming?.attempt == attempt && incoming?.stage == .copying }
 
-    subscript(receiver: UInt32?) -> KeyTransfer? {
+    /// The shard's own range. Nil below feature level 3, unless a split has brought keys here.
+    package var incoming: KeyTransfer? { all.first.flatMap { $0.receiver == nil ? $0 : nil } }
+
+    package internal(set) subscript(receiver: UInt32?) -> KeyTransfer? {
         get { all.first { $0.receiver == receiver } }
         set { self = KeyTransfers(all.filter { $0.receiver != receiver } + (newValue.map { [$0] } ?? [])) }
     }
 
-    func serves(_ key: [UInt8]) -> Bool { all.allSatisfy { $0.serves(key) } }
+    package func serves(_ key: [UInt8]) -> Bool { all.allSatisfy { $0.serves(key) } }
+
+    /// The same as ranges, ascending.
+    package var servedRanges: [KeyBounds] {
+        all.reduce([.all]) { ranges, transfer in
+            if transfer.receiver == nil { return transfer.stage >= .handedOver ? [transfer.keys] : [] }
+            return transfer.stage == .copying ? ranges : ranges.flatMap { $0.subtracting(transfer.keys) }
+        }
+    }
 
     /// Whether a scan meets the key here. It comes to the other shard later, which shows its keys once it serves them.
     func shows(_ key: [UInt8]) -> Bool {
@@ -115,7 +116,11 @@ package struct KeyTransfers: Hashable, Sendable {
 
     func serves(_ command: Command) -> Bool {
         if case .mutation(let mutation) = command, mutation.deletesAll, !canDeleteAll { return false }
-        return command.keys.all.allSatisfy(serves)
+        return switch command.keys {
+        case .none: true
+        case .one(let key): serves(key)
+        case .several(let keys): keys.allSatisfy(serves)
+        }
     }
 
     /// Whatever is handed over must not change until the other shard has it.
@@ -142,6 +147,19 @@ extension Mutation {
         case .transaction(let transaction):
             transaction.commands.contains { if case .mutation(let mutation) = $0 { mutation.deletesAll } else { false } }
         default: false
+        }
+    }
+}
+
+extension Command {
+    /// Whether its outcome or its effect concerns every key of a shard.
+    package var concernsAllKeys: Bool {
+        switch self {
+        case .query(.scan), .query(.count), .query(.databaseSizes), .query(.randomKey): true
+        case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
+            transaction.commands.contains(where: \.concernsAllKeys)
+        case .query: false
+        case .mutation(let mutation): mutation.deletesAll
         }
     }
 }

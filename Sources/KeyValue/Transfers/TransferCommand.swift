@@ -1,5 +1,8 @@
 /// What the shard that has keys, and the one that gets them, write into their logs while the keys move.
 package enum TransferCommand: Hashable, Sendable {
+    /// Records the shard's first range: it serves these keys and no others. If they are awaited, it serves none before a split has brought them.
+    case claim(KeyBounds, isAwaited: Bool)
+
     // To the shard that has the keys.
 
     /// Begins a new attempt to copy the keys. The outcome is its number, and the stage that the transfer had reached before.
@@ -15,9 +18,18 @@ package enum TransferCommand: Hashable, Sendable {
 
     /// Empties the shard for the keys of a new attempt. The outcome is 1 if the shard serves them already, and otherwise 0.
     case prepare(attempt: UInt64, KeyBounds)
-    case put(attempt: UInt64, [TransferredRow])
+    /// Only the former shard decides what has expired, so the rows are written as if no time had passed. Release 0.2.0 went by this shard's time.
+    case put(attempt: UInt64, [TransferredRow], ignoresExpiry: Bool = true)
+    case libraries(attempt: UInt64, LibraryChange)
     /// The shard has all keys, and serves them from now on.
     case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64)
+
+    var neededLevel: UInt16 {
+        switch self {
+        case .claim, .libraries, .put(_, _, ignoresExpiry: true): 3
+        case .begin, .takeBack, .handOver, .remove, .prepare, .put, .open: 2
+        }
+    }
 }
 
 /// A part of a key that moves. `modifiedSlot` is what `WATCH` knows the key by in its former shard.
@@ -50,11 +62,16 @@ package enum TransferredRow: Hashable, Sendable {
 }
 
 extension StateMachine {
-    /// `transfers` are changed here, and `rows` with them.
+    /// `transfers` are changed here, and `rows` with them. The caller has applied the libraries of the present attempt.
     static func perform(
         _ command: TransferCommand, slot: UInt64, _ transfers: inout KeyTransfers, on rows: inout some Rows
     ) throws -> Outcome {
         switch command {
+        case .claim(let keys, let isAwaited):
+            // A split empties an awaiting shard, so one with rows does not become one.
+            let mayClaim = isAwaited ? transfers.incoming == nil && rows.count == 0 : transfers.incoming?.isFirstRange ?? true
+            if mayClaim { transfers[nil] = KeyTransfer(receiver: nil, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
+            return .done
         case .begin(let receiver, let keys):
             let existing = transfers[receiver]
             let stage = existing?.stage ?? .copying
@@ -85,8 +102,12 @@ extension StateMachine {
             if rows.count > 0 { rows.removeAll() }
             transfers[nil] = KeyTransfer(receiver: nil, keys: keys, attempt: attempt, stage: .copying)
             return .integer(0)
-        case .put(let attempt, let parts):
-            guard transfers.incoming?.attempt == attempt, transfers.incoming?.stage == .copying else { return .failed(.transferOutdated) }
+        case .libraries: return .failed(.transferOutdated)
+        case .put(let attempt, let parts, let ignoresExpiry):
+            guard transfers.isCopying(attempt) else { return .failed(.transferOutdated) }
+            let time = rows.time
+            if ignoresExpiry { rows.forgetTime() }
+            defer { rows.advance(to: time) }
             for part in parts { guard try put(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
             return .done
         case .open(let attempt, let time, let slotsBefore):
@@ -113,7 +134,7 @@ extension StateMachine {
         return .integer(isLast ? 0 : Int64(clamping: page.last?.id ?? 0))
     }
 
-    /// Returns false if the shard lacks the collection to which the part belongs: it has expired here a little earlier than there.
+    /// Returns false if the shard lacks the collection to which the part belongs.
     private static func put(_ part: TransferredRow, slot: UInt64, on rows: inout some Rows) throws -> Bool {
         switch part {
         case .removed(let key): _ = try rows.remove(key)
@@ -156,9 +177,10 @@ extension StateMachine {
 extension TransferCommand {
     var byteCount: Int {
         switch self {
-        case .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
+        case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
         case .takeBack, .handOver, .remove, .open: 25
-        case .put(_, let parts): parts.reduce(14) { $0 + $1.byteCount }
+        case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
+        case .libraries(_, let change): change.byteCount + 9
         }
     }
 
@@ -178,27 +200,34 @@ extension TransferCommand {
         case .handOver(let receiver, let attempt): write(3, receiver, attempt)
         case .remove(let receiver, let after): write(4, receiver, after)
         case .prepare(let attempt, let keys): write(5, nil, attempt, keys: keys)
-        case .put(let attempt, let parts):
-            write(6, nil, attempt)
+        case .put(let attempt, let parts, let ignoresExpiry):
+            write(ignoresExpiry ? 8 : 6, nil, attempt)
             writer.writeVarint(UInt64(parts.count))
             for part in parts { part.write(to: &writer) }
         case .open(let attempt, let time, let slotsBefore): write(7, nil, attempt, time, slotsBefore)
+        case .libraries(let attempt, let change):
+            write(9, nil, attempt)
+            change.write(to: &writer)
+        case .claim(let keys, let isAwaited): write(isAwaited ? 11 : 10, keys: keys)
         }
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
-        switch try reader.read(UInt8.self) {
+        let number = try reader.read(UInt8.self)
+        switch number {
         case 1: self = .begin(receiver: try reader.read(), try KeyBounds(from: &reader))
         case 2: self = .takeBack(receiver: try reader.read(), attempt: try reader.read())
         case 3: self = .handOver(receiver: try reader.read(), attempt: try reader.read())
         case 4: self = .remove(receiver: try reader.read(), after: try reader.read())
         case 5: self = .prepare(attempt: try reader.read(), try KeyBounds(from: &reader))
-        case 6:
+        case 6, 8:
             let attempt = try reader.read(UInt64.self)
             var parts: [TransferredRow] = []
             for _ in 0..<(try reader.readCount()) { parts.append(try TransferredRow(from: &reader)) }
-            self = .put(attempt: attempt, parts)
+            self = .put(attempt: attempt, parts, ignoresExpiry: number == 8)
         case 7: self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read())
+        case 9: self = .libraries(attempt: try reader.read(), try LibraryChange(from: &reader))
+        case 10, 11: self = .claim(try KeyBounds(from: &reader), isAwaited: number == 11)
         default: throw .malformed("a transfer of keys")
         }
     }

@@ -1,9 +1,11 @@
+import Foundation
 import Paxos
 import Sharding
 import Storage
 
 /// `decree restore`: makes the directory of one node of a new cluster from a backup, while no node of that cluster runs.
 package struct NodeRestore {
+    private let backup: String
     private let plan: RestorePlan
     private let cluster: ClusterDescription
     private let node: NodeDescription
@@ -15,6 +17,7 @@ package struct NodeRestore {
         backup: String, configurationPath: String, nodeName: String, directory: String, say: @escaping (String) -> Void
     ) throws(ExitFailure) {
         (cluster, node) = try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
+        self.backup = backup
         self.directory = directory
         self.say = say
         try RestorePlan.checkIsFree(directory)
@@ -30,11 +33,22 @@ package struct NodeRestore {
         let mark = try storing { () throws(StorageError) in try RestoreMark(directory: directory) }
         try plan.checkFiles()
         try storing { () throws(StorageError) in
+            for warning in try RangeCheck(cluster, shards: try storedKeys()).run() { say(warning) }
             for item in plan.items { try restore(item) }
             try mark.remove()
         }
         withExtendedLifetime(lock) {}
         say("\(directory) is node \(node.name)'s: restore the same backup for every other node, then start them all")
+    }
+
+    /// The files of other nodes' shards count too, so that all nodes come to the same verdict.
+    private func storedKeys() throws(StorageError) -> [ShardID: StoredKeys?] {
+        var stored: [ShardID: StoredKeys?] = [:]
+        for shard in cluster.shards {
+            let path = plan.items.first { $0.shard.id == shard.id }?.path ?? "\(backup)/\(shard.name).sqlite"
+            if FileManager.default.fileExists(atPath: path) { stored[shard.id] = try StoredKeys(backup: path) }
+        }
+        return stored
     }
 
     private func restore(_ item: RestorePlan.Item) throws(StorageError) {

@@ -59,8 +59,10 @@ struct DirectoryFindings {
         let isOld = cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
         guard isOld else { return [.sound("\(directory) is new: the node begins without data")] }
         var findings: [CheckFinding] = []
+        var stored: [ShardID: StoredKeys?] = [:]
         for shard in NodeStorage.ordinals(directory, cluster, node).map({ cluster.shards[$0] }) {
             let path = "\(directory)/\(shard.name)"
+            stored.updateValue(nil, forKey: shard.id)
             guard access(path + "/ledger.sqlite", F_OK) == 0 else {
                 findings.append(
                     .note("\(path) has no ledger: the replica has no vote until its group is new, too, or decree replace gives it one"))
@@ -73,11 +75,16 @@ struct DirectoryFindings {
                 let replica = try ReplicaInspection(directory: path, entriesMax: 0)
                 try replica.owner.check(ReplicaOwner(cluster, node, shard), path: path)
                 findings.append(finding(replica))
+                if replica.identity.incarnation.isWitness { stored[shard.id] = nil } else { stored[shard.id] = try StoredKeys(replica) }
             } catch {
                 throw ExitFailure(error)
             }
         }
-        return findings
+        do throws(StorageError) {
+            return findings + (try RangeCheck(cluster, shards: stored).run()).map { .note($0) }
+        } catch {
+            throw ExitFailure(error)
+        }
     }
 
     private static func finding(_ replica: ReplicaInspection) -> CheckFinding {

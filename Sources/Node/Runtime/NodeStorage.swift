@@ -17,14 +17,10 @@ final class NodeStorage: Sendable {
 
         /// Writes what has been applied, and closes the files. Returns when that is done.
         func close() {
-            closeFiles()
-            queues.stop()
-        }
-
-        func closeFiles() {
             files.ledger.close()
             files.table.close()
             files.snapshots.close()
+            queues.stop()
         }
     }
 
@@ -66,23 +62,37 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// Opens the replicas side by side. A node has those that the cluster file gives it, and those that it had before.
+    /// Opens the replicas side by side. A node has those that the cluster file gives it, and those that it had before. New ones are made only once the
+    /// file is known to fit the others: the former file would not allow their directories.
     private static func openAll(
         _ directory: String, _ groups: NodeGroups, _ node: NodeDescription, _ threads: StorageThreads,
         _ cacheBudget: CacheBudget, _ mailboxes: [StorageMailbox], _ log: Logger
     ) throws(StorageError) -> [Int: Replica] {
-        let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
-        let queues = ordinals.map { _ in threads.makeQueues() }
-        let opened = threads.forEachLedger(queues) { (place) throws(StorageError) in
-            try open(ordinals[place], directory, groups, node, queues[place], cacheBudget, mailboxes, log)
+        var replicas: [Int: Replica] = [:]
+        func openEach(_ ordinals: [Int]) throws(StorageError) {
+            let queues = ordinals.map { _ in threads.makeQueues() }
+            let opened = threads.forEachLedger(queues) { (place) throws(StorageError) in
+                try open(ordinals[place], directory, groups, node, queues[place], cacheBudget, mailboxes, log)
+            }
+            for (place, result) in opened.enumerated() {
+                if case .success(let replica) = result { replicas[ordinals[place]] = replica } else { queues[place].stop() }
+            }
+            for case .failure(let error) in opened { throw error }
         }
+        let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         do throws(StorageError) {
-            var replicas: [Int: Replica] = [:]
-            for (ordinal, replica) in zip(ordinals, opened) { replicas[ordinal] = try replica.get() }
+            try openEach(ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") })
+            var stored: [ShardID: StoredKeys?] = [:]
+            for ordinal in ordinals where replicas[ordinal]?.files.state.identity.incarnation.isWitness != true {
+                let shard = groups.all[ordinal]
+                let keys = replicas[ordinal].map { StoredKeys(replica: "\(directory)/\(shard.folder)", transfers: $0.files.transfers) }
+                stored.updateValue(keys, forKey: shard.id)
+            }
+            for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
+            try openEach(ordinals.filter { replicas[$0] == nil })
             return replicas
         } catch {
-            for case .success(let replica) in opened { replica.closeFiles() }
-            for own in queues { own.stop() }
+            for replica in replicas.values { replica.close() }
             threads.stop()
             throw error
         }

@@ -102,7 +102,7 @@ final class ShardHost {
         own.reads = cluster.settings.reads
         return ShardServer.Settings(
             shard: shard, node: node.id, nodes: cluster.nodes.map(\.id), cluster: own, limits: ShardLimits(cluster.settings),
-            receivers: cluster.receivers(of: shard))
+            receivers: cluster.receivers(of: shard), firstRange: shard.isMap ? nil : cluster.firstRange(of: shard))
     }
 
     private func makeServer(_ ordinal: Int, _ replica: OpenReplica) -> ShardServer {

@@ -13,6 +13,9 @@ extension ShardServer: CommandExecutor {}
 
 /// Time for commands that a router holds back.
 package struct RouterClock {
+    /// While keys are handed over, a shard is asked again after this time.
+    static let retryDelay: TimeSpan = .milliseconds(5)
+
     let now: () -> Instant
     /// Calls its argument once so much time has passed.
     let later: (TimeSpan, @escaping () -> Void) -> Void
@@ -66,19 +69,21 @@ package final class Router: CommandService {
             plainShards[shard.id] = executor
             if reportsChanges { executor.reportChanges(true) }
             // Each shard comes behind its source.
-            routed[shard.id] = shard.source.map { arriving(shard, from: $0, routed[$0] as? ArrivingShard) } ?? executor
+            routed[shard.id] = shard.source.map { arriving(shard, of: next, earlier: routed[$0] as? ArrivingShard) } ?? executor
         }
         cluster = next
         shards = next.shards.compactMap { routed[$0.id] }
         replicasOfEachWrite = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
 
-    private func arriving(_ shard: ShardDescription, from source: ShardID, _ arrivingSource: ArrivingShard?) -> ArrivingShard {
-        ArrivingShard(
-            name: shard.name, firstKey: shard.keys.lower, timeMax: TimeSpan(nanoseconds: cluster.settings.requestTimeout.nanoseconds / 2),
-            clock: clock, own: { [unowned self, id = shard.id] in known(id) }, former: { [unowned self] in arrivingSource ?? known(source) }
-        )
+    private func arriving(_ shard: ShardDescription, of next: ClusterDescription, earlier: ArrivingShard?) -> ArrivingShard {
+        let lineage = sequence(first: shard) { shard in next.shards.first { $0.id == shard.source } }
+        let holders: [() -> any CommandExecutor] = lineage.map { holder in { [unowned self] in known(holder.id) } }
+        return ArrivingShard(shard, holders: holders, earlier: earlier, timeMax: handOverMax, clock: clock)
     }
+
+    /// How long a command waits for keys that are being handed over.
+    private var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
 
     private func known(_ id: ShardID) -> any CommandExecutor {
         guard let executor = plainShards[id] else { fatalError("invariant violated: a router keeps its shards") }
@@ -161,11 +166,14 @@ package final class Router: CommandService {
             shards[ordinal].execute(command, isLocal: isLocal, completion: completion)
             return ordinal
         case .several(let keys): return route(command, keys: keys, isLocal: isLocal, completion: completion)
-        case .none where command.isForAllShards:
-            execute(SplitCommand(command, forShards: shards.count), isLocal: false, completion: completion)
         case .none:
-            // Keyless commands have requests of their own. One that still comes this way goes to the first shard.
-            shards[0].execute(command, isLocal: isLocal, completion: completion)
+            if case .mutation(let mutation) = command, mutation.isClusterWide {
+                ClusterWideChange(mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: known, completion: completion)
+                    .begin()
+            } else {
+                // Keyless commands have requests of their own. One that still comes this way goes to the first shard.
+                execute(command, at: 0, isLocal: isLocal, completion: completion)
+            }
         }
         return nil
     }
@@ -181,7 +189,7 @@ package final class Router: CommandService {
             ordinals.append(ordinal)
         }
         guard let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) else {
-            shards[ordinals.first ?? 0].execute(command, isLocal: isLocal, completion: completion)
+            execute(command, at: ordinals.first ?? 0, isLocal: isLocal, completion: completion)
             return ordinals.first
         }
         if let split = SplitCommand(command, keys: keys, ordinals: ordinals) {
@@ -190,6 +198,21 @@ package final class Router: CommandService {
             completion(.failed(crossShard(keys[0], ordinals[0], keys[other], ordinals[other])))
         }
         return nil
+    }
+
+    /// A shard leaves out the keys that it has handed over. So for a command on all its keys, this node has to know the shards that have got them.
+    private func execute(_ command: Command, at ordinal: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        let executor = shards[ordinal]
+        guard command.concernsAllKeys else { return executor.execute(command, isLocal: isLocal, completion: completion) }
+        executor.execute(command, isLocal: isLocal) { [shard = cluster.shards[ordinal]] reply in
+            if case .outcome(.page(next: 1..., _)) = reply { return completion(reply) }
+            guard case .outcome = reply, !reply.isDefiniteFailure else { return completion(reply) }
+            let hasWritten = if case .mutation = command { true } else { false }
+            executor.execute(.query(.transfers), isLocal: isLocal) { answer in
+                guard let transfers = answer.transfers else { return completion(hasWritten ? .failed(.partlyApplied) : answer) }
+                completion(transfers.hasHandedOver(partOf: shard) ? .failed(.outdatedMap(shard, hasWritten: hasWritten)) : reply)
+            }
+        }
     }
 
     private func noShard(_ key: [UInt8]) -> ServiceFailure { .noShard(cluster.textForUnowned(Database.name(of: key))) }
@@ -264,9 +287,7 @@ extension Router {
         }
         // Every release knows the first question.
         let question = database == .first ? Query.count : .databaseSizes
-        for (place, shard) in shards.enumerated() {
-            shard.execute(.query(question), isLocal: isLocal) { collector.answer(place, $0) }
-        }
+        for ordinal in shards.indices { execute(.query(question), at: ordinal, isLocal: isLocal) { collector.answer(ordinal, $0) } }
     }
 
     private static func drawn(from counts: [Int64], by random: UInt64) -> Int? {
@@ -284,7 +305,7 @@ extension Router {
     func scan(from cursor: ScanCursor, _ query: Query, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         let ordinal = cursor.ordinal
         guard ordinal < shards.count else { return completion(.outcome(.page(next: 0, keys: []))) }
-        shards[ordinal].execute(.query(query), isLocal: isLocal) { [shardCount = shards.count] reply in
+        execute(.query(query), at: ordinal, isLocal: isLocal) { [shardCount = shards.count] reply in
             guard case .outcome(.page(let next, let keys)) = reply else { return completion(reply) }
             let isLast = next == 0 && ordinal + 1 == shardCount
             let following = next == 0 ? ScanCursor(ordinal: ordinal + 1, after: 0) : ScanCursor(ordinal: ordinal, after: next)

@@ -10,7 +10,7 @@ struct SplitCommand {
         let positions: [Int]
     }
 
-    enum Kind { case values, sum, done }
+    enum Kind { case values, sum }
 
     let parts: [Part]
     let kind: Kind
@@ -33,20 +33,11 @@ struct SplitCommand {
         }
     }
 
-    /// The same command for each shard.
-    init(_ command: Command, forShards shardCount: Int) {
-        parts = (0..<shardCount).map { Part(ordinal: $0, command: command, positions: []) }
-        kind = .done
-        isMutation = true
-        keyCount = 0
-    }
-
     /// Merges the answers of all parts, which come in the order of `parts`.
     func merged(_ replies: [ServiceReply]) -> ServiceReply {
         switch kind {
         case .values: mergedValues(replies)
         case .sum: mergedSum(replies)
-        case .done: replies.first { $0 != .outcome(.done) }.map { failure($0, among: replies) } ?? .outcome(.done)
         }
     }
 
@@ -77,12 +68,16 @@ struct SplitCommand {
             if reply.isDefiniteFailure { return reply }
             return .failed(.unavailable("a shard's answer does not fit the command"))
         }
-        return .failed(.indeterminate("one shard's part of the command failed, another's may have been applied"))
+        return .failed(.partlyApplied)
     }
 }
 
+extension ServiceFailure {
+    static let partlyApplied: ServiceFailure = .indeterminate("one shard's part of the command failed, another's may have been applied")
+}
+
 extension ServiceReply {
-    fileprivate var isDefiniteFailure: Bool {
+    var isDefiniteFailure: Bool {
         switch self {
         case .failed(let failure): failure.isDefinite
         case .outcome(.failed): true
@@ -108,15 +103,5 @@ final class ReplyCollector {
         replies[place] = reply
         missing -= 1
         if missing == 0 { completion(replies.compactMap { $0 }) }
-    }
-}
-
-extension Command {
-    /// `FLUSHDB`, and changes of the function libraries, which every shard has. Atomic within each shard.
-    var isForAllShards: Bool {
-        switch self {
-        case .mutation(.deleteAll), .mutation(.deleteDatabase), .mutation(.changeLibraries): true
-        default: false
-        }
     }
 }

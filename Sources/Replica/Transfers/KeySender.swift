@@ -16,33 +16,42 @@ package final class KeySender {
         let write: (Mutation, @escaping Completion) -> Void
         let read: (Query, @escaping Completion) -> Void
         let receiver: (Command, @escaping Completion) -> Void
+        /// The group's time; 0 if it is not known.
+        let time: () -> UInt64
 
         package init(
             write: @escaping (Mutation, @escaping Completion) -> Void, read: @escaping (Query, @escaping Completion) -> Void,
-            receiver: @escaping (Command, @escaping Completion) -> Void
+            receiver: @escaping (Command, @escaping Completion) -> Void, time: @escaping () -> UInt64 = { 0 }
         ) {
+            self.time = time
             self.write = write
             self.read = read
             self.receiver = receiver
         }
     }
 
-    /// A collection whose elements take several steps.
-    private struct CopiedCollection {
-        let key: [UInt8]
-        /// Elements from here on have not been copied yet. Nil once all have been.
-        var next: [UInt8]?
-        /// Places that have been copied, and have changed since.
-        var changed = UniqueQueue<[UInt8]>()
+    /// How many keys or elements one step reads, so that they take about `bytesAtOnce`.
+    private struct BatchSize {
+        private(set) var count: Int
+        let max: Int
+
+        mutating func adapt(to itemCount: Int, of byteCount: Int) {
+            guard itemCount > 0 else { return }
+            count = min(Swift.max(itemCount * bytesAtOnce / Swift.max(byteCount, 1), 1), 2 * count, max)
+        }
     }
 
     private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
 
     /// One write of the receiver takes so many bytes, or a single larger part.
     private static let bytesAtOnce = 256 << 10
-    private static let keysAtOnceMax = 512
+    /// A collection with fewer elements is copied whole, and again after each change.
+    private static let firstElementsMax: Int = 256
+    /// More changed keys do not wait in memory.
+    private static let changedKeysMax: Int = 65_536
     private static let scannedAtOnce = 1024
     private static let pause = TimeSpan.milliseconds(100)
+    private static let pauseForUpgrade: TimeSpan = .milliseconds(1000)
     /// A write that the receiver refuses is sent again so many times. While nobody serves the keys, a new attempt gives them back sooner.
     private static let triesMax = 20
     private static let triesWhileHandingOver = 2
@@ -51,7 +60,7 @@ package final class KeySender {
     private let keys: KeyBounds
     private let access: Access
     private let timing: any TimingPort
-    private let elementsAtOnce: Int
+    private let firstElementCount: Int
 
     /// Nil if nobody has asked for the keys, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?
@@ -65,14 +74,21 @@ package final class KeySender {
     private var waiting: (until: Instant, then: () -> Void)?
     private var tries = 0
 
-    /// Keys whose rows have to be copied.
-    private var queue = UniqueQueue<[UInt8]>()
     /// Keys of rows with higher ids have not been looked at yet. Nil once all have been.
     private var scannedUpTo: UInt64?
-    /// How many keys at the front of the queue come from that search. Each may be a large collection.
-    private var unreadCount = 0
-    private var keysAtOnce = 16
-    private var collections: [UInt64: CopiedCollection] = [:]
+    /// Keys that the scan has found.
+    private var unread: Deque<[UInt8]> = []
+    private var changedKeys: UniqueQueue<[UInt8]> = UniqueQueue()
+    /// Something is left of what was there when the attempt began.
+    private var isFirstPass: Bool = true
+    /// The last step has read all changed keys. Each of them might have been a large collection.
+    private var hasReadChangedKeys: Bool = false
+    private var keyBatch: BatchSize = BatchSize(count: 16, max: 512)
+    private var elementBatch: BatchSize
+    private var collections: CopiedCollections = CopiedCollections()
+    /// Those that this attempt has given the receiver.
+    private var libraries: [FunctionLibrary]?
+    private var throttle: WriteThrottle
     /// What has been read, and the receiver does not have yet.
     private var outbox: Deque<TransferredRow> = []
     /// This attempt has handed the keys over: what is copied now is their last state.
@@ -80,10 +96,13 @@ package final class KeySender {
     private var time: UInt64 = 0
     private var slotsUsed: UInt64 = 0
 
-    package init(_ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, elementsAtOnce: Int) {
-        self.elementsAtOnce = elementsAtOnce
+    /// A write of a client is held back for `holdMax` at most.
+    package init(_ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, elementsAtOnce: Int, holdMax: TimeSpan) {
+        firstElementCount = min(elementsAtOnce, Self.firstElementsMax)
+        elementBatch = BatchSize(count: firstElementCount, max: elementsAtOnce)
+        throttle = WriteThrottle(holdMax: holdMax)
         self.receiver = receiver
-        keys = KeyBounds(lower: receiver.keys.lower, upper: receiver.keys.upper)
+        keys = KeyBounds(receiver.keys)
         self.access = access
         self.timing = timing
     }
@@ -91,7 +110,10 @@ package final class KeySender {
     /// Whether the table has to report each change.
     var needsChanges: Bool { isRunning && (stage ?? .copying) < .handedOver }
 
-    package var deadline: Instant { waiting?.until ?? .distantFuture }
+    /// Whether the leader has to hold its proposals back.
+    package var holdsWrites: Bool { throttle.holdsUntil != nil }
+
+    package var deadline: Instant { min(waiting?.until ?? .distantFuture, throttle.holdsUntil ?? .distantFuture) }
 
     /// What this shard's log says of the transfer.
     func found(_ stage: KeyTransfer.Stage) {
@@ -114,6 +136,7 @@ package final class KeySender {
     }
 
     package func tick() {
+        throttle.tick(at: timing.now)
         guard let (until, then) = waiting, timing.now >= until else { return }
         waiting = nil
         then()
@@ -123,26 +146,37 @@ package final class KeySender {
     package func changed(_ changes: KeyChanges?) {
         guard needsChanges else { return }
         guard let changes, !changes.isAnew else { return begin() }
-        for change in changes.changes where keys.contains(change.key) { queue.append(change.key) }
+        // The first pass ends however much changes behind it, unless a collection grows ahead of it.
+        let isThrottled = !isFirstPass || changedKeys.count > Self.changedKeysMax
+        for change in changes.changes where keys.contains(change.key) {
+            if changedKeys.append(change.key), isThrottled { throttle.added(1, perStep: keyBatch.count) }
+        }
         for change in changes.elements {
-            guard let next = collections[change.collection].map(\.next), next.map(change.place.precedes) ?? true else { continue }
-            collections[change.collection]?.changed.append(change.place)
+            let effect = collections.note(change)
+            if effect == .aheadOfCopy || effect == .copiedAgain && isThrottled { throttle.added(1, perStep: elementBatch.count) }
         }
     }
 
     private func forget() {
-        (queue, collections, outbox) = (UniqueQueue(), [:], [])
+        (unread, changedKeys, collections, outbox) = ([], UniqueQueue(), CopiedCollections(), [])
+        (isFirstPass, hasReadChangedKeys, isHandedOver) = (true, false, false)
         scannedUpTo = 0
-        unreadCount = 0
+        libraries = nil
         tries = 0
-        isHandedOver = false
+        releaseWrites()
+    }
+
+    private func releaseWrites() {
+        if holdsWrites { timing.requestTurn() }
+        throttle.reset()
     }
 
     // MARK: Asking the shards
 
-    private func beginAgainLater() {
+    private func beginAgainLater(after pause: TimeSpan = KeySender.pause) {
         let current = run
-        waiting = (timing.now + Self.pause, { [weak self] in if let self, run == current { begin() } })
+        releaseWrites()
+        waiting = (timing.now + pause, { [weak self] in if let self, run == current { begin() } })
         timing.requestTurn()
     }
 
@@ -151,6 +185,7 @@ package final class KeySender {
         let current = run
         return { [weak self] reply in
             guard let self, run == current else { return }
+            if reply == .failed(.below(.third)) { return beginAgainLater(after: Self.pauseForUpgrade) }
             guard case .outcome(let outcome) = reply else { return beginAgainLater() }
             if case .failed(let failure) = outcome {
                 guard failure == .shardNotEmpty || failure == .keysElsewhere else { return beginAgainLater() }
@@ -200,62 +235,78 @@ package final class KeySender {
                 guard stage == .handingOver else { return refuse(.shardNotEmpty) }
                 return removeRows(after: 0)
             }
-            guard stage == .handingOver else { return copyLibraries() }
+            guard stage == .handingOver else { return copyLibraries { [self] in goOn() } }
             write(.takeBack(receiver: receiver.id.rawValue, attempt: attempt)) { [self] _ in
                 stage = .copying
-                copyLibraries()
+                copyLibraries { [self] in goOn() }
             }
         }
     }
 
-    /// Every shard has the same function libraries. Those that were loaded before this one was made come from here.
-    private func copyLibraries() {
+    /// Every shard has the same function libraries. The receiver gets them from here until it serves its keys.
+    private func copyLibraries(then: @escaping () -> Void) {
         read(.libraries) { [self] outcome in
             guard case .values(let all) = outcome else { return beginAgainLater() }
-            let libraries = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
-            guard !libraries.isEmpty else { return goOn() }
-            tellReceiver(.changeLibraries(.load(libraries, .replace))) { [self] _ in goOn() }
+            let found = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
+            guard found != libraries else { return then() }
+            libraries = found
+            // One entry might not hold them all.
+            send([.load([], .flush)] + found.map { .load([$0], .replace) }, then: then)
         }
     }
 
-    /// What nobody has copied yet comes before what has changed since. Otherwise keys that change all the time would keep it waiting for ever.
+    private func send(_ changes: [LibraryChange], then: @escaping () -> Void) {
+        guard let first = changes.first else { return then() }
+        tellReceiver(.transfer(.libraries(attempt: attempt, first))) { [self] _ in send(Array(changes.dropFirst()), then: then) }
+    }
+
+    /// What has never been copied comes before what has changed since. Otherwise keys that change all the time would keep it waiting for ever.
     private func goOn() {
         if !outbox.isEmpty { return sendRows() }
-        if unreadCount > 0 || queue.count > keysAtOnce { return readRows() }
+        if !isHandedOver { beginStep() }
+        if changedKeys.count > Self.changedKeysMax { return readChangedKeys() }
+        if !unread.isEmpty { return readScannedKeys() }
         if let scannedUpTo { return scan(after: scannedUpTo) }
-        let uncopied = collections.lazy.compactMap { id, copied in copied.next.map { (id: id, key: copied.key, next: $0) } }
-        if let (id, key, next) = uncopied.min(by: { $0.id < $1.id }) { return readElements(of: id, key, from: next) }
-        let changed = collections.lazy.map { id, copied in (count: copied.changed.count, id: id, key: copied.key) }
-        let mostChanged = changed.max { ($0.count, $0.id) < ($1.count, $1.id) }
-        if let (count, id, key) = mostChanged, count > elementsAtOnce { return readChanges(of: id, key) }
+        if let (id, key, next) = collections.nextUnfinished() { return readElements(of: id, key, from: next) }
+        isFirstPass = false
+        if collections.changedCount > elementBatch.count { return readChangedElements() }
+        if changedKeys.count > (hasReadChangedKeys ? keyBatch.count : 0) { return readChangedKeys() }
         // What is left takes one or two more steps.
         if !isHandedOver { return handOver() }
-        if !queue.isEmpty { return readRows() }
-        if let (count, id, key) = mostChanged, count > 0 { return readChanges(of: id, key) }
-        open()
+        if !changedKeys.isEmpty { return readChangedKeys() }
+        if collections.changedCount > 0 { return readChangedElements() }
+        copyLibraries { [self] in open() }
+    }
+
+    private func beginStep() {
+        let held = holdsWrites
+        throttle.beginStep(at: timing.now)
+        if held != holdsWrites { timing.requestTurn() }
     }
 
     private func scan(after id: UInt64) {
         read(.scan(after: id, count: Self.scannedAtOnce, pattern: nil, in: nil)) { [self] outcome in
             guard case .page(let next, let found) = outcome else { return beginAgainLater() }
             scannedUpTo = next == 0 ? nil : next
-            for key in found where keys.contains(key) { queue.append(key) }
-            unreadCount = queue.count
+            unread += found.filter { keys.contains($0) && !changedKeys.contains($0) }
             goOn()
         }
     }
 
     private func handOver() {
+        releaseWrites()
         write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return beginAgainLater() }
-            (time, slotsUsed) = (UInt64(numbers[0] ?? 0), UInt64(numbers[1] ?? 0))
+            (time, slotsUsed) = (UInt64(clamping: numbers[0] ?? 0), UInt64(clamping: numbers[1] ?? 0))
             (stage, isHandedOver) = (.handingOver, true)
             goOn()
         }
     }
 
+    /// Keys whose time has come during the hand-over are gone for the receiver's first command.
     private func open() {
-        tellReceiver(.transfer(.open(attempt: attempt, time: time, slotsBefore: slotsUsed))) { [self] _ in removeRows(after: 0) }
+        let command = TransferCommand.open(attempt: attempt, time: max(time, access.time()), slotsBefore: slotsUsed)
+        tellReceiver(.transfer(command)) { [self] _ in removeRows(after: 0) }
     }
 
     private func removeRows(after id: UInt64) {
@@ -271,80 +322,83 @@ package final class KeySender {
 
     // MARK: Copying
 
-    private func readRows() {
-        let names = queue.removeFirst(atMost: keysAtOnce)
-        unreadCount = max(0, unreadCount - names.count)
+    private func readScannedKeys() {
+        let names = Array(unread.prefix(keyBatch.count))
+        unread.removeFirst(names.count)
+        readRows(names)
+    }
+
+    private func readChangedKeys() {
+        let names = changedKeys.removeFirst(atMost: keyBatch.count)
+        hasReadChangedKeys = changedKeys.isEmpty
+        readRows(names)
+    }
+
+    private func readRows(_ names: [[UInt8]]) {
         read(.movingRows(keys: names)) { [self] outcome in
             guard case .items(let answers) = outcome, case .items(let items) = answers.first, case .integers(let slots) = answers.last,
                 items.count == names.count, slots.count == names.count
             else { return beginAgainLater() }
-            let rows = items.map(FoundRow.init)
-            forgetFormerCollections(names, rows)
             var new: [NewCollection] = []
-            var byteCount = 0
-            for (key, (row, number)) in zip(names, zip(rows, slots)) {
+            for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
                 let slot = number.map { UInt64(clamping: $0) }
+                let id: UInt64? = if case .collection(let collection)? = row?.content { collection.id } else { nil }
+                let isNew = !collections.confirm(key, has: id)
                 switch row?.content {
                 case nil: outbox.append(.removed(key: key))
                 case .string(let value): outbox.append(.string(key: key, value: value, expiresAt: row?.expiresAt, modifiedSlot: slot))
                 case .collection(let collection):
-                    let isNew = collections[collection.id]?.key != key
                     let part = TransferredRow.collection(key: key, collection, expiresAt: row?.expiresAt, isNew: isNew, modifiedSlot: slot)
                     if isNew { new.append((key, part, collection)) } else { outbox.append(part) }
                 }
-                byteCount += (outbox.last?.byteCount ?? 0)
             }
             copiedCount += names.count
-            guard !new.isEmpty else { return sized(byteCount, names.count) }
-            readCollections(new, byteCount, names.count)
+            readCollections(new) { [self] in
+                keyBatch.adapt(to: names.count, of: outboxBytes)
+                goOn()
+            }
         }
     }
 
-    /// A key may have another collection by now, or none. What is left of the former one must not be copied into it: elements are deleted in steps.
-    private func forgetFormerCollections(_ names: [[UInt8]], _ rows: [FoundRow?]) {
-        guard !collections.isEmpty else { return }
-        var present: Set<UInt64> = []
-        for case .collection(let collection)? in rows.map({ $0?.content }) { present.insert(collection.id) }
-        let read = Set(names)
-        collections = collections.filter { id, copied in present.contains(id) || !read.contains(copied.key) }
-    }
+    private var outboxBytes: Int { outbox.reduce(0) { $0 + $1.byteCount } }
 
     private static let allPlaces = ElementRange(from: [0], to: [255])
 
     /// Small collections are copied whole. Others go on from where their first elements end.
-    private func readCollections(_ new: [NewCollection], _ byteCount: Int, _ keyCount: Int) {
-        readElements(new.map { ($0.collection.id, Self.allPlaces, elementsAtOnce) }) { [self] found in
-            var byteCount = byteCount
+    private func readCollections(_ new: [NewCollection], then: @escaping () -> Void) {
+        guard !new.isEmpty else { return then() }
+        readElements(new.map { ($0.collection.id, Self.allPlaces, firstElementCount) }) { [self] found in
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
-                byteCount += append(elements.map { .init(place: $0.place, value: $0.value) }, of: key)
-                if elements.count == elementsAtOnce, let last = elements.last {
-                    collections[collection.id] = CopiedCollection(key: key, next: last.place + [0])
-                }
+                append(elements.map { .init(place: $0.place, value: $0.value) }, of: key)
+                guard elements.count == firstElementCount, let last = elements.last else { continue }
+                collections.add(collection.id, key: key, next: last.place + [0])
+                if !isFirstPass { throttle.added(Int(clamping: collection.count), perStep: elementBatch.count) }
             }
-            sized(byteCount, keyCount)
+            then()
         }
     }
 
-    /// Adapts how many keys are read at once, and sends what has been read.
-    private func sized(_ byteCount: Int, _ keyCount: Int) {
-        keysAtOnce = min(max(keyCount * Self.bytesAtOnce / max(byteCount, 1), 1), 2 * keysAtOnce, Self.keysAtOnceMax)
-        goOn()
-    }
-
     private func readElements(of id: UInt64, _ key: [UInt8], from next: [UInt8]) {
-        let range = ElementRange(from: next, to: Self.allPlaces.upper)
-        readElements([(id, range, elementsAtOnce)]) { [self] found in
-            collections[id]?.next = found[0].count == elementsAtOnce ? found[0].last.map { $0.place + [0] } : nil
-            _ = append(found[0].map { .init(place: $0.place, value: $0.value) }, of: key)
+        let limit = elementBatch.count
+        hasReadChangedKeys = false
+        readElements([(id, ElementRange(from: next, to: Self.allPlaces.upper), limit)]) { [self] found in
+            collections.advance(id, to: found[0].count == limit ? found[0].last.map { $0.place + [0] } : nil)
+            append(found[0].map { .init(place: $0.place, value: $0.value) }, of: key)
+            elementBatch.adapt(to: found[0].count, of: outboxBytes)
             goOn()
         }
     }
 
-    private func readChanges(of id: UInt64, _ key: [UInt8]) {
-        let places = collections[id]?.changed.removeFirst(atMost: elementsAtOnce).sorted { $0.precedes($1) } ?? []
-        readElements(places.map { (id, ElementRange(from: $0, to: $0 + [0]), 1) }) { [self] found in
-            _ = append(zip(places, found).map { .init(place: $0, value: $1.first?.value) }, of: key)
+    private func readChangedElements() {
+        let taken = collections.takeChanges(atMost: elementBatch.count)
+        readElements(taken.map { ($1.collection, ElementRange(from: $1.place, to: $1.place + [0]), 1) }) { [self] found in
+            var start = 0
+            for end in taken.indices where end + 1 == taken.count || taken[end + 1].key != taken[end].key {
+                append((start...end).map { .init(place: taken[$0].change.place, value: found[$0].first?.value) }, of: taken[end].key)
+                start = end + 1
+            }
+            elementBatch.adapt(to: taken.count, of: outboxBytes)
             goOn()
         }
     }
@@ -366,9 +420,8 @@ package final class KeySender {
         }
     }
 
-    /// Returns how many bytes they take.
-    private func append(_ changes: [TransferredRow.ChangedElement], of key: [UInt8]) -> Int {
-        var (part, partBytes, all) = ([TransferredRow.ChangedElement](), 0, 0)
+    private func append(_ changes: [TransferredRow.ChangedElement], of key: [UInt8]) {
+        var (part, partBytes) = ([TransferredRow.ChangedElement](), 0)
         for change in changes {
             let byteCount = change.place.count + (change.value?.count ?? 0)
             if partBytes + byteCount > Self.bytesAtOnce, !part.isEmpty {
@@ -377,10 +430,8 @@ package final class KeySender {
             }
             part.append(change)
             partBytes += byteCount
-            all += byteCount
         }
         if !part.isEmpty { outbox.append(.elements(key: key, part)) }
-        return all
     }
 
     private func sendRows() {
@@ -405,6 +456,7 @@ package final class KeySender {
             case .outcome: beginAgainLater()
             case .failed:
                 tries += 1
+                releaseWrites()
                 guard tries <= (isHandedOver ? Self.triesWhileHandingOver : Self.triesMax) else { return begin() }
                 waiting = (timing.now + Self.pause, { [weak self] in if let self, run == current { send(rows) } })
                 timing.requestTurn()

@@ -7,17 +7,21 @@ final class KeySenders {
     private let senders: [KeySender]
     private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
     private let timing: any TimingPort
+    /// False until a shard that comes from a split is known to have its keys. It would give an empty range away.
+    private var hasKeys: Bool
     private var ballot: Ballot?
     private var asksAt = Instant.distantFuture
 
     init(
-        _ receivers: [ShardDescription], _ access: (ShardID) -> KeySender.Access, _ timing: any TimingPort, elementsAtOnce: Int,
-        readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
+        _ senders: [KeySender], hasKeys: Bool, _ timing: any TimingPort, readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
     ) {
-        senders = receivers.map { KeySender($0, access($0.id), timing, elementsAtOnce: elementsAtOnce) }
+        self.senders = senders
+        self.hasKeys = hasKeys
         self.timing = timing
         self.readTransfers = readTransfers
     }
+
+    var holdsWrites: Bool { senders.contains(where: \.holdsWrites) }
 
     var needsChanges: Bool { senders.contains(where: \.needsChanges) }
 
@@ -44,11 +48,12 @@ final class KeySenders {
         asksAt = .distantFuture
         readTransfers { [weak self] reply in
             guard let self, ballot == current else { return }
-            guard case .outcome(.values(let found)) = reply else {
+            guard case .outcome = reply, let transfers = reply.transfers else {
                 asksAt = timing.now + .milliseconds(200)
                 return timing.requestTurn()
             }
-            for transfer in found.compactMap({ $0.flatMap { try? KeyTransfer(bytes: $0) } }) {
+            if let own = transfers.incoming, own.stage >= .handedOver { hasKeys = true }
+            for transfer in transfers.all {
                 senders.first { $0.receiver.id.rawValue == transfer.receiver }?.found(transfer.stage)
             }
         }
@@ -58,6 +63,10 @@ final class KeySenders {
     func start(_ receiver: ShardID) -> AdministrationReply {
         guard let sender = senders.first(where: { $0.receiver.id == receiver }) else {
             return .error("the cluster file does not say that this shard gets keys from here")
+        }
+        guard hasKeys || sender.stage != nil else {
+            ask()
+            return .progress("waits until the shard that it names after 'from' has got its keys")
         }
         let refusal = sender.refusal
         // The reason may have gone.

@@ -8,7 +8,14 @@ struct UniqueQueue<Element: Hashable> {
     var count: Int { order.count }
     var isEmpty: Bool { order.isEmpty }
 
-    mutating func append(_ element: Element) { if waiting.insert(element).inserted { order.append(element) } }
+    func contains(_ element: Element) -> Bool { waiting.contains(element) }
+
+    /// Returns false if the element waits already.
+    mutating func append(_ element: Element) -> Bool {
+        guard waiting.insert(element).inserted else { return false }
+        order.append(element)
+        return true
+    }
 
     mutating func removeFirst(atMost limit: Int) -> [Element] {
         let taken = Array(order.prefix(limit))

@@ -97,7 +97,8 @@ final class ShardLife {
         let server = ShardServer(
             settings: ShardServer.Settings(
                 shard: description, node: node.id, nodes: simulation.cluster.nodes.map(\.id), cluster: simulation.cluster.settings,
-                group: group, limits: simulation.limits.shard, receivers: simulation.map(at: node.id).receivers(of: description)),
+                group: group, limits: simulation.limits.shard, receivers: simulation.map(at: node.id).receivers(of: description),
+                firstRange: simulation.options.movesKeys ? simulation.cluster.firstRange(of: description) : nil),
             recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo, aloneSince: node.lastLifeEndedAt,
             ledger: self, table: self, snapshots: self, procedures: self, network: self, timing: self, elections: life.elections,
             leases: node.isUpgraded ? life.leases : nil, ordinal: ordinal)

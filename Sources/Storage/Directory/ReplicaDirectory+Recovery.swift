@@ -63,8 +63,8 @@ extension ReplicaDirectory {
             SnapshotDesk(folder: recovery.folder, receiver: receiver), directory: path, expected: tableState, table: tableStore,
             ledger: ledgerStore, medium: medium, executor: snapshotExecutor, handlers: handlers)
         return OpenReplica(
-            state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.appliedUpTo, ledger: ledgerStore, table: tableStore,
-            snapshots: snapshots)
+            state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.appliedUpTo, transfers: memory.transfers, ledger: ledgerStore,
+            table: tableStore, snapshots: snapshots)
     }
 
     static func startNumber(_ random: UInt64) -> UInt32 { max(UInt32(truncatingIfNeeded: random), 1) }

@@ -1,3 +1,4 @@
+package import KeyValue
 package import Paxos
 
 /// The directory of one replica, `DIR/shard/`. It holds a ledger, and a table whose file name contains its generation.
@@ -56,6 +57,8 @@ package struct OpenReplica: Sendable {
     package let appliedUpTo: Slot
     /// The slot that the table has reached without the last entries. It reports when it has applied them.
     package let rolledUpTo: Slot
+    /// As of `rolledUpTo`.
+    package let transfers: KeyTransfers
     package let ledger: LedgerStore
     package let table: TableStore
     package let snapshots: SnapshotStore

@@ -33,6 +33,7 @@ struct AppliedTable: ~Copyable {
 
         var appliedUpTo: Slot { state.appliedUpTo }
         var stamp: Stamp { state.stamp }
+        var transfers: KeyTransfers { machine.transfers }
     }
 
     let path: String
@@ -53,6 +54,8 @@ struct AppliedTable: ~Copyable {
     private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
     /// The last `TableExpiry.next` that was reported.
     private var toldExpiry: UInt64?
+    /// The transfers under which expired keys were passed over, because the shard did not serve them.
+    private var passedOverUnder: KeyTransfers?
     /// What came while nothing can be applied, in its order.
     var backlog: [TableWork] = []
     /// A snapshot is about to take this table's place.
@@ -219,12 +222,15 @@ struct AppliedTable: ~Copyable {
     /// Whoever comes meanwhile waits for about a millisecond.
     private static let expiredMax = 32
 
+    /// A key expires only in the shard that serves it. Elsewhere its row may be outdated, and its time may have been renewed.
     mutating func findExpired(at time: UInt64, anew: Bool) throws(StorageError) -> TableExpiry {
         do {
             if anew { rows.forgetExpiring() }
             rows.beginReading()
-            let expired = try rows.takeExpired(at: time, limit: Self.expiredMax)
+            let due = try rows.takeExpired(at: time, limit: Self.expiredMax)
             try rows.endReading()
+            let expired = due.filter(machine.transfers.serves)
+            if expired.count < due.count, passedOverUnder == nil { passedOverUnder = machine.transfers }
             toldExpiry = rows.nextExpiry
             return TableExpiry(time: rows.time, next: toldExpiry, expired: expired)
         } catch {
@@ -234,6 +240,12 @@ struct AppliedTable: ~Copyable {
 
     /// Nil if no key expires earlier than was said last.
     mutating func earlierExpiry() -> TableExpiry? {
+        if let earlier = passedOverUnder, earlier.servedRanges != machine.transfers.servedRanges {
+            passedOverUnder = nil
+            rows.forgetExpiring()
+            toldExpiry = max(rows.time, 1)
+            return TableExpiry(time: rows.time, next: toldExpiry, expired: nil)
+        }
         guard let next = rows.nextExpiry, toldExpiry.map({ next < $0 }) ?? true else { return nil }
         toldExpiry = next
         return TableExpiry(time: rows.time, next: next, expired: nil)

@@ -63,6 +63,8 @@ struct OverlaidRows: Rows {
 
     mutating func advance(to time: UInt64) { memory.time = max(memory.time, time) }
 
+    mutating func forgetTime() { memory.time = 0 }
+
     /// Begins to note changes, or ends it.
     mutating func noteChanges(_ isWanted: Bool) {
         guard isWanted != (noted != nil) else { return }

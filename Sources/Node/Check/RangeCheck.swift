@@ -1,0 +1,84 @@
+import KeyValue
+import Paxos
+import Replica
+import Sharding
+import Storage
+
+/// Holds the ranges of a cluster file against what shards have stored, so that no file hides an acknowledged key (docs/protocol.md, "A shard's
+/// range").
+struct RangeCheck {
+    private let cluster: ClusterDescription
+    /// The shards that are to be here. Those without a value have no files yet.
+    private let shards: [ShardID: StoredKeys?]
+
+    init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeys?]) {
+        self.cluster = cluster
+        self.shards = shards
+    }
+
+    /// Throws if the file does not fit. Returns warnings for keys that an earlier release has hidden already, where no other file would show all keys.
+    func run() throws(StorageError) -> [String] {
+        var warnings: [String] = []
+        for shard in cluster.shards {
+            guard let stored = shards[shard.id] ?? nil else { continue }
+            if let text = contradiction(of: shard, stored.transfers) { throw StorageError(.foreign, text) }
+            let isAwaiting = shard.source != nil && stored.transfers.incoming == nil
+            if let text = try isAwaiting ? keyBeforeSplit(of: shard, stored) : keyOutOfRange(of: shard, stored) { warnings.append(text) }
+        }
+        return warnings
+    }
+
+    private func contradiction(of shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
+        for transfer in transfers.all where transfer.stage > .copying {
+            guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
+            if receiver.keys.lower != transfer.keys.lower { return otherRange(of: receiver, than: transfer.keys) }
+        }
+        guard let own = transfers.incoming else { return nil }
+        switch (own.isFirstRange, own.stage >= .handedOver) {
+        case (true, true) where shard.source != nil:
+            return
+                "\(shard.name) has had its keys from its beginning, and can't get them from another shard: remove its from: in the cluster file"
+        case (false, false) where shard.source == nil:
+            return "\(shard.name) is getting its keys from another shard, and the cluster file does not say so: put its from: back"
+        case (false, true) where own.keys.lower != shard.keys.lower || !own.keys.contains(KeyBounds(shard.keys)):
+            return otherRange(of: shard, than: own.keys)
+        default: return nil
+        }
+    }
+
+    private func otherRange(of shard: ShardDescription, than keys: KeyBounds) -> String {
+        let text = KeyRange.text(from: keys.lower, to: keys.upper)
+        return
+            "a split has given \(shard.name) the keys '\(text)', and the cluster file says '\(shard.keys.text)': write its former range again"
+    }
+
+    private func keyOutOfRange(of shard: ShardDescription, _ stored: StoredKeys) throws(StorageError) -> String? {
+        var hidden = stored.transfers.servedRanges
+        for member in cluster.family(of: shard) { hidden = hidden.flatMap { $0.subtracting(KeyBounds(member.keys)) } }
+        var found = try stored.key(in: hidden)
+        if found == nil { found = try stored.loggedKey(in: hidden) }
+        guard let key = found else { return nil }
+        let owner = cluster.ordinal(owning: key).map { cluster.shards[$0] }
+        let fact =
+            "\(shard.name) has the key \(KeyText.quoted(Database.name(of: key))), which the cluster file gives to \(owner?.name ?? "no shard")"
+        if stored.transfers.incoming == nil, try !hasNoKeys(owner?.id, in: hidden) { return "\(fact): clients do not find it" }
+        let split = owner.map { ", or write from: \(shard.name) for \($0.name)" } ?? ""
+        throw StorageError(.foreign, "\(fact): give \(shard.name) its former range again\(split)")
+    }
+
+    private func keyBeforeSplit(of shard: ShardDescription, _ stored: StoredKeys) throws(StorageError) -> String? {
+        guard let key = try stored.key(in: [.all]) else { return nil }
+        let fact =
+            "\(shard.name) has keys of its own, such as \(KeyText.quoted(Database.name(of: key))), so it can't get any from another shard"
+        guard try hasNoKeys(shard.source, in: [KeyBounds(shard.keys)]) else {
+            return "\(fact), and clients do not find them: see \"Splitting a shard\" in docs/running.md"
+        }
+        throw StorageError(.foreign, "\(fact): remove its from: in the cluster file")
+    }
+
+    /// False also if the shard is not here.
+    private func hasNoKeys(_ id: ShardID?, in ranges: [KeyBounds]) throws(StorageError) -> Bool {
+        guard let id, let files = shards[id] else { return false }
+        return try files?.key(in: ranges) == nil
+    }
+}
