@@ -9,7 +9,7 @@ struct Restore: ParsableCommand {
             of the old one.
             """)
 
-    @Option(help: "What decree backup made.", completion: .directory)
+    @Option(help: "What decree backup made: a directory, or the file of a single shard.", completion: .file())
     var from: String
 
     @Option(help: "The new cluster's file.", completion: .file())

@@ -10,7 +10,8 @@ package struct RestorePlan: Hashable, Sendable {
         package let shard: ShardDescription
         package let path: String
         package let slot: Slot
-        fileprivate let saved: BackupManifest.Shard
+        /// Nil for a backup in one file, which has no `backup.json`.
+        fileprivate let saved: BackupManifest.Shard?
     }
 
     /// Those of which the node has a replica, in the order of the cluster's shards.
@@ -18,8 +19,41 @@ package struct RestorePlan: Hashable, Sendable {
     /// What an operator should know, although it does not prevent the restore.
     package let notes: [String]
 
-    /// `directory` was made by `decree backup`. Only `checkFiles` reads the files in it.
-    package init(backup directory: String, cluster: ClusterDescription, node: NodeID) throws(ExitFailure) {
+    /// `path` is the directory or the single file that `decree backup` has made. Only `checkFiles` reads whole files.
+    package init(backup path: String, cluster: ClusterDescription, node: NodeID) throws(ExitFailure) {
+        var information = stat()
+        let isFile = stat(path, &information) == 0 && information.st_mode & S_IFMT == S_IFREG
+        let found = isFile ? try Self.items(inFile: path, cluster, node) : try Self.items(inDirectory: path, cluster, node)
+        items = found.items
+        notes =
+            found.cluster == cluster.name
+            ? ["the new cluster has the name of the old one, \(cluster.name): see that no node of the old one is running, or rename it"]
+            : []
+    }
+
+    private static func items(
+        inFile path: String, _ cluster: ClusterDescription, _ node: NodeID
+    ) throws(ExitFailure) -> (items: [Item], cluster: String) {
+        let file: BackupFile
+        do throws(StorageError) { file = try BackupFile(path: path) } catch {
+            throw .inputOutput("\(error); name the directory or the .sqlite file that decree backup has made")
+        }
+        guard cluster.shards.count == 1, let shard = cluster.shards.first, shard.name == file.shardName else {
+            throw .configuration(
+                "\(path) is the backup of one shard, '\(file.shardName)': the cluster file must have this one and no other")
+        }
+        if let key = file.outerKeys.first(where: { !shard.keys.contains($0) }) {
+            throw .configuration(
+                "the backup has the key \(KeyText.quoted(key)), and shard '\(shard.name)' has the keys '\(shard.keys.text)' in the cluster "
+                    + "file: give it the keys that it had")
+        }
+        let isHere = shard.nodes?.contains(node) ?? true
+        return (isHere ? [Item(shard: shard, path: path, slot: file.slot, saved: nil)] : [], file.cluster)
+    }
+
+    private static func items(
+        inDirectory directory: String, _ cluster: ClusterDescription, _ node: NodeID
+    ) throws(ExitFailure) -> (items: [Item], cluster: String) {
         let manifest = try BackupManifest.read(directory)
         var items: [Item] = []
         for shard in cluster.shards {
@@ -40,16 +74,18 @@ package struct RestorePlan: Hashable, Sendable {
         if let other = manifest.shards.first(where: { saved in !cluster.shards.contains { $0.name == saved.name } }) {
             throw .configuration("the backup's shard '\(other.name)' is not in the cluster file: its keys would be lost")
         }
-        self.items = items
-        notes =
-            manifest.cluster == cluster.name
-            ? ["the new cluster has the name of the old one, \(cluster.name): see that no node of the old one is running, or rename it"]
-            : []
+        return (items, manifest.cluster)
     }
 
     /// Takes as long as reading all the files.
     package func checkFiles() throws(ExitFailure) {
-        for item in items { try Self.check(item.path, item.saved) }
+        for item in items {
+            if let saved = item.saved {
+                try Self.check(item.path, saved)
+            } else if let damage = SnapshotVerification.findings(inSnapshot: item.path).first(where: { $0.severity == .damaged }) {
+                throw .inputOutput(damage.line)
+            }
+        }
     }
 
     /// Checks that a node can be restored into `directory`: it must be empty, except for an unfinished restore.
