@@ -64,6 +64,7 @@ extension Mutation {
     /// The feature level that a group must have for this command.
     package var neededLevel: UInt16 {
         if case .transfer(let command) = self { return command.neededLevel }
+        if Redelivery.isCounted(in: self) { return Redelivery.neededLevel }
         return kind.neededLevel
     }
 

@@ -87,6 +87,7 @@ extension Replica {
         guard let time = clock.time(at: timing.now) else { return !needsTime }
         if expiry.mustSay(time) { say() }
         if needsTime {
+            Redelivery.count(in: &command, atLevel: status.level.rawValue)
             SessionCommand.write(time: time, into: &command)
             expiry.says(time)
         }

@@ -52,6 +52,7 @@ import Testing
         case .listMove: return on("list", "none")
         case .streamRange: return on("stream", numbers: [0, 0, -1, -1, 0, -1])
         case .groupRead: return on("stream", numbers: [2, 0, -1, -1], items: "group", "ada")
+        case .groupReadAgain: return on("stream", numbers: [2, 0, 0, 0], items: "group", "ada")
         case .groupPending: return on("stream", numbers: [0, 0, -1, -1, 2, 0], items: "group")
         case .groupClaim: return on("stream", numbers: [0, 0, 1, 1, 3, 2, 5, 1, 0], items: "group", "bob")
         case .groupClaimNext: return on("stream", numbers: [0, 0, 0, 1, 0], items: "group", "bob")

@@ -198,6 +198,9 @@ package struct CollectionCommand: Hashable, Sendable {
 
         /// keys: streams. Returns the parts of their last IDs in turn.
         case streamLast = 107
+        /// As `groupRead`, and pending entries that it returns count as delivered again. From feature level 3 on, the leader proposes it in
+        /// place of a `groupRead` that reads pending entries.
+        case groupReadAgain = 108
 
         // MARK: Whole values
 

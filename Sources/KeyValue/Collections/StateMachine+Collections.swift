@@ -40,7 +40,7 @@ extension StateMachine {
         case .groupRemove: return try removeGroup(command, slot, &rows)
         case .consumerCreate: return try createConsumer(command, slot, &rows)
         case .consumerRemove: return try removeConsumer(command, slot, &rows)
-        case .groupRead: return try readGroup(command, slot, &rows)
+        case .groupRead, .groupReadAgain: return try readGroup(command, slot, &rows)
         case .groupAcknowledge: return try acknowledge(command, slot, &rows)
         case .groupClaim: return try claim(command, slot, &rows)
         case .groupClaimNext: return try claimNext(command, slot, &rows)

@@ -93,7 +93,7 @@ extension StateMachine {
             let entries =
                 isNew
                 ? try deliver(command, from: &open, &rows)
-                : try delivered(command, behind: command.streamID(2 + 2 * place), open.header, rows)
+                : try deliverAgain(command, behind: command.streamID(2 + 2 * place), from: &open, &rows)
             try open.finish(in: &rows, slot: slot)
             if !isNew || !entries.isEmpty { answer.append(.items([.integer(Int64(place)), .items(entries)])) }
         }
@@ -139,21 +139,37 @@ extension StateMachine {
         return entries.map(StreamFields.entry)
     }
 
-    private func delivered(
-        _ command: CollectionCommand, behind id: StreamID, _ stream: Collection, _ rows: some ReadableRows
+    /// The consumer's pending entries. `groupRead` changes nothing here: replicas of release 0.2.0 apply it so.
+    private func deliverAgain(
+        _ command: CollectionCommand, behind id: StreamID, from open: inout OpenCollection, _ rows: inout some Rows
     ) throws -> [Outcome] {
-        guard let first = id.next, command.number(0) != 0 else { return [] }
-        var entries: [Outcome] = []
-        try rows.forEachElement(in: StreamPlace.pending(of: command.item(0), command.item(1), first), of: stream) { element in
-            entries.append(try entry(StreamPlace.id(element.place), of: stream, rows))
-            return command.number(0) < 0 || entries.count < command.number(0)
+        let (name, consumer, now) = (command.item(0), command.item(1), rows.time)
+        var ids: [StreamID] = []
+        if let first = id.next, command.number(0) != 0 {
+            try rows.forEachElement(in: StreamPlace.pending(of: name, consumer, first), of: open.header) { element in
+                ids.append(StreamPlace.id(element.place))
+                return command.number(0) < 0 || ids.count < command.number(0)
+            }
+        }
+        let entries = try ids.map { try entry($0, of: open.header, rows) }
+        guard command.operation == .groupReadAgain else { return entries }
+        try change(consumer, of: name, in: &open, &rows) { $0.seenAt = now }
+        for (id, entry) in zip(ids, entries) where entry != Self.removedEntry(id) {
+            let place = StreamPlace.pending(name, id)
+            guard let old = try rows.element(place, of: open.header) else { continue }
+            var delivery = StreamDelivery(bytes: old)
+            delivery.time = now
+            if delivery.count < .max { delivery.count += 1 }
+            try open.put(delivery.bytes, at: place, insteadOf: old, in: &rows)
         }
         return entries
     }
 
+    private static func removedEntry(_ id: StreamID) -> Outcome { .items([.value(id.text), .transaction(nil)]) }
+
     private func entry(_ id: StreamID, of stream: Collection, _ rows: some ReadableRows) throws -> Outcome {
         let place = StreamPlace.entry(id)
-        guard let value = try rows.element(place, of: stream) else { return .items([.value(id.text), .transaction(nil)]) }
+        guard let value = try rows.element(place, of: stream) else { return Self.removedEntry(id) }
         return StreamFields.entry(Element(place: place, value: value))
     }
 
