@@ -104,7 +104,7 @@ import Testing
             """)
         try replicas.open(recorder).close()
         #expect(try shell(replicas.tablePath(), sums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "10\n10")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "12\n12")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {
