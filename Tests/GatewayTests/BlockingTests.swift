@@ -40,6 +40,7 @@ import Testing
         client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(499))
         #expect(try client.received() == "")
         client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(1))
+        client.service.answer(1)
         #expect(try client.received() == "*-1\r\n")
         let id = try client.ask("CLIENT", "ID").filter(\.isNumber)
         for (end, reply) in [("TIMEOUT", "*-1\r\n"), ("ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n")] {

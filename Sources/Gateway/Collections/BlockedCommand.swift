@@ -4,6 +4,9 @@ import Replica
 
 /// Carries out a command that waits: asks the shard's leader until it is this client's turn, and then does what the command does. If another one was
 /// faster, the client keeps its place.
+///
+/// The leader's silence does not mean that there is nothing: its answer may be on the way. So the timeout alone never ends the command. It answers
+/// null only after a read, or the command itself, has found nothing.
 final class BlockedCommand {
     private let gateway: Gateway
     private let request: BlockedRequest
@@ -17,8 +20,14 @@ final class BlockedCommand {
     private var isOver = false
     private var hasTimedOut = false
     private var hasLeft = false
+    /// The last IDs of `XREAD` are not known yet.
+    private var isResolving = false
+    /// The client has lost its right to the command.
+    private var refusal: RequestError?
     /// What the command answers where there is nothing.
     private static let nothing = ServiceReply.outcome(.items([]))
+    /// How long a client that has timed out waits for an element that is there. The leader may have given it to a client that came earlier.
+    private static let graceTime = TimeAmount.milliseconds(250)
 
     var keys: [[UInt8]] { turn.keys }
     /// Such a client is also served when there is no such key, with an error.
@@ -38,7 +47,7 @@ final class BlockedCommand {
         if let timeout = request.timeout {
             deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [self] in
                 hasTimedOut = true
-                if !isPerforming { end(with: Self.nothing) }
+                if !isPerforming, !isResolving { look() }
             }
         }
         let last = StreamID.last.numbers
@@ -51,7 +60,9 @@ final class BlockedCommand {
     /// The last ID is meant as of now, and not as of the moment at which there is something to read.
     private func resolveLastIDs() {
         let question = CollectionCommand(.streamLast, turn.keys)
+        isResolving = true
         gateway.service.execute(.command(.query(.collection(question)))) { [self] reply in
+            isResolving = false
             guard case .outcome(.integers(let parts)) = reply, parts.count == 2 * turn.keys.count else { return end(with: reply) }
             var numbers = turn.numbers
             for place in stride(from: 0, to: parts.count, by: 2) where Array(numbers[place + 2...place + 3]) == StreamID.last.numbers {
@@ -59,6 +70,7 @@ final class BlockedCommand {
             }
             turn = CollectionCommand(.awaitTurn, turn.keys, numbers: numbers, items: turn.items)
             ask()
+            if hasTimedOut { look() }
         }
     }
 
@@ -68,6 +80,7 @@ final class BlockedCommand {
         gateway.service.execute(.command(.query(.collection(turn)))) { [self] reply in
             guard !isOver else { return }
             hasPlace = false
+            guard !isPerforming else { return }
             switch reply {
             case .outcome(.integer(0)):
                 turn = turn.afterWaiting
@@ -78,12 +91,28 @@ final class BlockedCommand {
         }
     }
 
+    /// Reads how much there is, after the timeout. Within a transaction the leader answers that at once.
+    private func look() {
+        guard !isOver else { return }
+        let question = Transaction(conditions: [], commands: [.query(.collection(turn.afterWaiting))])
+        gateway.service.execute(.command(.query(.transaction(question)))) { [self] reply in
+            guard !isOver, !isPerforming else { return }
+            guard case .outcome(.transaction(let outcomes?)) = reply, case .integers(let counts)? = outcomes.first else {
+                return end(with: reply)
+            }
+            guard counts.contains(where: { $0 != 0 }) else { return end(with: Self.nothing) }
+            deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceTime) { [self] in perform() }
+        }
+    }
+
     private func perform() {
+        guard !isOver, !isPerforming else { return }
         isPerforming = true
         gateway.service.execute(.command(command)) { [self] reply in
             isPerforming = false
             if hasLeft { return giveBack(reply) }
             if reply == .outcome(.items([])) || reply == .outcome(.value(nil)) {
+                if let refusal { return end(with: .failure(refusal)) }
                 if hasTimedOut { end(with: Self.nothing) } else { ask() }
             } else {
                 end(with: reply)
@@ -123,6 +152,12 @@ final class BlockedCommand {
         guard !isOver, !isPerforming else { return false }
         end(with: withError ? .failure(RequestError("UNBLOCKED client unblocked via CLIENT UNBLOCK")) : .success(Self.nothing))
         return true
+    }
+
+    /// Ends the wait with an error. A command that is under way was allowed when it was sent, so the client gets what that has taken.
+    func refuse(_ error: RequestError) {
+        refusal = error
+        if !isPerforming { end(with: .failure(error)) }
     }
 
     /// The connection has ended.
