@@ -29,7 +29,8 @@ public struct DecreeNode: Service {
     ) async throws(DecreeError) {
         do throws(ExitFailure) {
             node = try await RunningNode(
-                configurationPath: clusterFile, nodeName: name, directory: directory, eventLoops: eventLoops, log: logger)
+                configurationPath: clusterFile, nodeName: name, directory: directory, eventLoops: eventLoops,
+                log: PrintableLog.around(logger))
             store = DecreeStore(node)
         } catch {
             throw DecreeError(error)

@@ -1,5 +1,6 @@
 import KeyValue
 import NIOCore
+import Sharding
 
 /// What the gateway knows of one connection, including what the client has said about itself.
 final class ClientState {
@@ -110,7 +111,7 @@ final class ClientState {
             + " flags=\(flags.isEmpty ? "N" : flags) db=\(database.number) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
             + " multi=\(transaction?.requests.count ?? -1) qbuf=\(held) qbuf-free=0 argv-mem=0"
             + " multi-mem=\(transaction?.byteCount ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(heldBytes.replies) tot-mem=\(held + heldBytes.replies)"
-            + " events=r cmd=\(lastCommand?.name ?? "NULL") user=\(user?.name ?? "default") redir=\(tracking?.redirect.map { String($0) } ?? "-1")"
+            + " events=r cmd=\(lastCommand?.name ?? "NULL") user=\(PrintableText.line(user?.name ?? "default")) redir=\(tracking?.redirect.map { String($0) } ?? "-1")"
             + " resp=\(version.rawValue) lib-name=\(libraryName) lib-ver=\(libraryVersion) watch=\(watched.count)"
     }
 }

@@ -53,7 +53,9 @@ extension Gateway {
         var (text, written) = ("", Set<String>())
         for (section, _) in all where written.insert(section).inserted {
             text += "\(text.isEmpty ? "" : "\r\n")# \(section)\r\n"
-            for (name, value) in all.lazy.filter({ $0.section == section }).flatMap(\.fields) { text += "\(name):\(value)\r\n" }
+            for (name, value) in all.lazy.filter({ $0.section == section }).flatMap(\.fields) {
+                text += PrintableText.line("\(name):\(value)") + "\r\n"
+            }
         }
         return text
     }

@@ -18,6 +18,6 @@ struct Balance: ParsableCommand {
     @OptionGroup var login: Login
 
     func run() throws {
-        for line in try ClusterBalance.report(path: config, splitting: split, login.access(endpoint: "")) { print(line) }
+        for line in try ClusterBalance.report(path: config, splitting: split, login.access(endpoint: "")) { printNow(line) }
     }
 }

@@ -25,20 +25,24 @@ struct BenchRun: ParsableCommand {
 
     @OptionGroup var load: LoadOptions
     @OptionGroup var output: ReportOptions
+    @OptionGroup var encryption: TLSOptions
 
     @Flag(help: "First write each key once.")
     var fill = false
 
     func run() throws {
         try failingClearly {
-            let settings = try load.settings()
+            var settings = try load.settings()
             try output.check()
+            let relays = encryption.tls == nil ? [] : try settings.endpoints.map { try TLSRelay(encryption.access(endpoint: "\($0)")) }
+            defer { withExtendedLifetime(relays) {} }
+            for (index, relay) in relays.enumerated() { settings.endpoints[index].relayPath = relay.path }
             try Server.check(settings.endpoints)
             if fill { try fillKeys(settings) }
             let loop = try LoadLoop(settings, progress: progress)
             let outcome = try loop.run()
             let report = LoadReport(title: "decree bench", settings: settings, result: outcome.result)
-            print(report.text, terminator: "")
+            StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
             if outcome.result.count == 0 { throw BenchFailure("no operation succeeded") }
         }

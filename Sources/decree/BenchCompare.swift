@@ -1,5 +1,6 @@
 import ArgumentParser
 import Bench
+import Node
 
 struct BenchCompare: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -56,7 +57,7 @@ struct BenchCompare: ParsableCommand {
             }
             let report = FindingReport(
                 title: "Side by side", subtitle: systems.subtitle(rounds: rounds), sections: checked.sections, findings: findings)
-            print(report.text, terminator: "")
+            StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
         }
     }

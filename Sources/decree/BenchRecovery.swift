@@ -1,6 +1,7 @@
 import ArgumentParser
 import Bench
 import Foundation
+import Node
 
 struct BenchRecovery: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -48,7 +49,7 @@ struct BenchRecovery: ParsableCommand {
             }
             let report = FindingReport(
                 title: "Crash recovery", subtitle: systems.subtitle(rounds: rounds), sections: settings.sections, findings: findings)
-            print(report.text, terminator: "")
+            StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
         }
     }

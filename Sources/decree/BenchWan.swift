@@ -1,6 +1,7 @@
 import ArgumentParser
 import Bench
 import Foundation
+import Node
 
 struct BenchWan: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -53,7 +54,7 @@ struct BenchWan: ParsableCommand {
             }
             let report = FindingReport(
                 title: "Three datacenters", subtitle: subtitle(settings), sections: settings.sections, findings: findings)
-            print(report.text, terminator: "")
+            StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
         }
     }

@@ -24,7 +24,7 @@ struct Check: ParsableCommand {
 
     func run() throws {
         let check = StartCheck(configurationPath: config, nodeName: node, directory: data)
-        for finding in check.findings { print(finding) }
+        for finding in check.findings { printNow("\(finding)") }
         if check.exitCode != 0 { throw ExitCode(check.exitCode) }
     }
 }

@@ -12,7 +12,7 @@ struct Inspect: ParsableCommand {
 
     func run() throws {
         let texts = try Inspection.texts(of: directory)
-        print(texts.compactMap { try? $0.get() }.joined(separator: "\n"), terminator: "")
+        StandardOutput.write(lines: texts.compactMap { try? $0.get() }.joined(separator: "\n"))
         var failures = texts.compactMap { text -> ExitFailure? in if case .failure(let failure) = text { failure } else { nil } }
         guard let last = failures.popLast() else { return }
         for failure in failures { LineOutput.standardError.write("decree: \(failure)") }

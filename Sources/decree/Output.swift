@@ -1,6 +1,4 @@
-import Foundation
+import Node
 
-/// Prints a line of progress at once, even if standard output is a pipe.
-func printNow(_ line: String) {
-    try? FileHandle.standardOutput.write(contentsOf: Data((line + "\n").utf8))
-}
+/// Prints one line at once, even if standard output is a pipe.
+func printNow(_ line: String) { StandardOutput.write(line: line) }

@@ -12,6 +12,6 @@ struct Status: ParsableCommand {
 
     func run() throws {
         let status = try ClusterStatus.gather(from: connection.access)
-        print(json ? status.json() + "\n" : status.table(), terminator: "")
+        StandardOutput.write(lines: json ? status.json() + "\n" : status.table())
     }
 }

@@ -4,6 +4,8 @@ import Glibc
 package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     package let host: String
     package let port: Int
+    /// A Unix socket that leads to the server, and is used in its place.
+    package var relayPath: String?
 
     package var description: String { "\(host):\(port)" }
 
@@ -20,6 +22,7 @@ package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
 
     /// The address in the form that the kernel needs.
     func resolved() throws(BenchFailure) -> SocketAddress {
+        if let relayPath { return SocketAddress(path: relayPath) }
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
@@ -37,6 +40,11 @@ struct SocketAddress: Sendable {
     init(_ info: addrinfo) {
         family = info.ai_family
         bytes = Array(UnsafeRawBufferPointer(start: info.ai_addr, count: Int(info.ai_addrlen)))
+    }
+
+    init(path: String) {
+        family = AF_UNIX
+        bytes = withUnsafeBytes(of: sa_family_t(AF_UNIX)) { Array($0) } + Array(path.utf8) + [0]
     }
 
     /// Passes the address to connect(2) or bind(2).

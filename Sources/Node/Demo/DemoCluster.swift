@@ -24,10 +24,7 @@ package enum DemoCluster {
         await nodes.stopAll()
     }
 
-    /// Writes the text at once, even into a file or a pipe. `print` would buffer it there, and to flush every stream would mean to wait for
-    /// the thread that reads standard input.
     private static func show(_ text: String?) {
-        guard let text else { return }
-        try? FileHandle.standardOutput.write(contentsOf: Data((text + "\n").utf8))
+        if let text { StandardOutput.write(lines: text + "\n") }
     }
 }

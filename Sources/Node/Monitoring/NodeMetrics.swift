@@ -44,7 +44,8 @@ struct NodeMetrics {
             "decree_node_info", "Always 1; the labels describe the node.",
             [
                 .init(
-                    1, ("cluster", status.cluster), ("node", status.node), ("datacenter", status.datacenter), ("version", status.version))
+                    1, ("cluster", status.cluster), ("node", status.node), ("datacenter", PrintableText.line(status.datacenter)),
+                    ("version", status.version))
             ])
     }
 

@@ -1,6 +1,7 @@
 package import Dispatch
 import Glibc
 import Logging
+import Sharding
 import Synchronization
 
 /// Writes lines to a reader that may be slow, stuck or gone. The callers never wait for the reader, and its end does not end the process.
@@ -39,9 +40,9 @@ package final class LineOutput: Sendable {
         self.lossLine = lossLine
     }
 
-    /// Returns at once.
+    /// Returns at once. Control characters in the line are escaped.
     package func write(_ line: String) {
-        let bytes = Array((line + "\n").utf8)
+        let bytes = Array((PrintableText.line(line) + "\n").utf8)
         let isTaken = state.withLock { state in
             guard state.waitingBytes == 0 || state.refused == 0 && state.waitingBytes + bytes.count <= Self.bytesMax else {
                 state.refused += 1

@@ -1,5 +1,6 @@
 import Foundation
 import Logging
+import Sharding
 import Synchronization
 
 /// How a node writes its log.
@@ -51,7 +52,7 @@ package enum LogLine {
     private static func quoted(_ text: String) -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .withoutEscapingSlashes
-        return (try? encoder.encode(text)).map { String(decoding: $0, as: UTF8.self) } ?? "\"\""
+        return (try? encoder.encode(text)).map { PrintableText.json(String(decoding: $0, as: UTF8.self)) } ?? "\"\""
     }
 
     static func time() -> String {

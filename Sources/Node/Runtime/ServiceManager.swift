@@ -1,4 +1,5 @@
 import Glibc
+import Sharding
 
 /// The service manager that has started this process, such as systemd. It is told when the node is ready, and what it is doing (sd_notify(3)).
 package struct ServiceManager: Hashable, Sendable {
@@ -19,7 +20,7 @@ package struct ServiceManager: Hashable, Sendable {
     package func sayStopping() { _ = send("STOPPING=1\nSTATUS=hands leadership over, and answers what is under way", waits: true) }
 
     /// `status` is one line about what the node is doing. It is lost if it can't be taken at once.
-    package func say(_ status: String) { _ = send("STATUS=" + status.replacing("\n", with: " "), waits: false) }
+    package func say(_ status: String) { _ = send("STATUS=" + PrintableText.line(status.replacing("\n", with: " ")), waits: false) }
 
     private func send(_ message: String, waits: Bool) -> Bool {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)

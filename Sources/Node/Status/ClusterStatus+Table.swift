@@ -1,3 +1,5 @@
+import Sharding
+
 /// The status as a table, with a row for each shard, a column for each datacenter, and a star at each leader.
 extension ClusterStatus {
     package func table() -> String {
@@ -9,15 +11,15 @@ extension ClusterStatus {
             table.append([[shard, "keys: \(keys(of: shard))", "level \(level(of: shard))", ""]] + nodes.map { cell($0, shard) })
         }
         table.append([["peers"]] + nodes.map(peers))
-        let silent = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)\n" } }
-        let lines = ([mapLine, upgrade].compactMap(\.self) + findingsOfChanges.map { "\($0.text) \($0.advice)" }).map { $0 + "\n" }
-        return table.text() + (lines + withMap.disputes + silent + withMap.olderCopies).joined()
+        let silent = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
+        let lines = [mapLine, upgrade].compactMap(\.self) + findingsOfChanges.map { "\($0.text) \($0.advice)" }
+        return table.text() + (lines + withMap.disputes + silent + withMap.olderCopies).map { PrintableText.line($0) + "\n" }.joined()
     }
 
     /// One line for each replica whose directory is an older copy, with what to do.
     private var olderCopies: [String] {
         nodes.flatMap { node in
-            (node.status?.shards ?? []).compactMap { shard in shard.olderCopy.map { "\(node.name), \(shard.name): \($0)\n" } }
+            (node.status?.shards ?? []).compactMap { shard in shard.olderCopy.map { "\(node.name), \(shard.name): \($0)" } }
         }
     }
 
@@ -25,7 +27,7 @@ extension ClusterStatus {
         shardNames.compactMap { shard in
             guard let dispute = dispute(in: shard) else { return nil }
             let names = dispute.tables.map(\.node).joined(separator: " and ")
-            return "\(shard): the tables of \(names) differ, and no majority has the same: run decree trust --node with the right one\n"
+            return "\(shard): the tables of \(names) differ, and no majority has the same: run decree trust --node with the right one"
         }
     }
 

@@ -95,6 +95,6 @@ enum JSONText {
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         // A status holds only numbers, strings and lists of them, so encoding does not fail.
         guard let data = try? encoder.encode(value) else { return "{}" }
-        return String(decoding: data, as: UTF8.self)
+        return PrintableText.json(String(decoding: data, as: UTF8.self))
     }
 }

@@ -26,12 +26,17 @@ package struct NodeAccess: Hashable, Sendable {
     package let password: String?
     /// The certificate of the cluster's authority. Nil for a cluster that does not encrypt.
     package let authorityPath: String?
+    /// Nil unless the cluster lets only certified clients in.
+    package let certificate: ClientCertificate?
 
-    package init(endpoint: String, user: String? = nil, password: String? = nil, authorityPath: String? = nil) {
+    package init(
+        endpoint: String, user: String? = nil, password: String? = nil, authorityPath: String? = nil, certificate: ClientCertificate? = nil
+    ) {
         self.endpoint = endpoint
         self.user = user
         self.password = password
         self.authorityPath = authorityPath
+        self.certificate = certificate
     }
 }
 
@@ -89,10 +94,17 @@ struct NodeClient: ~Copyable {
     }
 
     private static func connected(to address: Address, _ access: NodeAccess, _ inbox: Inbox) throws(QueryError) -> any Channel {
-        var trusted: NIOSSLContext?
-        if let path = access.authorityPath { trusted = try context(trusting: path) }
-        let context = trusted
-        let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+        let bootstrap = Self.bootstrap(to: address, try context(of: access), on: MultiThreadedEventLoopGroup.singleton, handler: inbox)
+        do { return try bootstrap.connect(host: address.host, port: address.port).wait() } catch {
+            throw QueryError("\(address): \(reason(error))")
+        }
+    }
+
+    /// `handler` gets what the node sends, decrypted if there is a `context`.
+    static func bootstrap(
+        to address: Address, _ context: NIOSSLContext?, on group: any EventLoopGroup, handler: any ChannelHandler & Sendable
+    ) -> ClientBootstrap {
+        ClientBootstrap(group: group)
             .connectTimeout(connectTime)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -100,17 +112,17 @@ struct NodeClient: ~Copyable {
                         let name = SocketAddress.isLiteral(address.host) ? nil : address.host
                         try channel.pipeline.syncOperations.addHandler(try NIOSSLClientHandler(context: context, serverHostname: name))
                     }
-                    try channel.pipeline.syncOperations.addHandler(inbox)
+                    try channel.pipeline.syncOperations.addHandler(handler)
                 }
             }
-        do { return try bootstrap.connect(host: address.host, port: address.port).wait() } catch {
-            throw QueryError("\(address): \(reason(error))")
-        }
     }
 
-    private static func context(trusting path: String) throws(QueryError) -> NIOSSLContext {
+    /// Nil for a cluster that does not encrypt.
+    static func context(of access: NodeAccess) throws(QueryError) -> NIOSSLContext? {
+        guard let path = access.authorityPath else { return nil }
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.minimumTLSVersion = .tlsv12
+        access.certificate?.add(to: &configuration)
         do {
             configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(path))
             return try NIOSSLContext(configuration: configuration)
@@ -126,6 +138,11 @@ struct NodeClient: ~Copyable {
             return "there is no such host"
         case let error as IOError: return String(cString: strerror(error.errnoCode))
         case ChannelError.connectTimeout: return "no answer in time"
+        // The library names TLS alerts only in its texts.
+        case _ where "\(error)".contains("CERTIFICATE_REQUIRED"):
+            return "the node lets only certified clients in: name a certificate with --certificate; decree certificates --client makes one"
+        case _ where ["ALERT_UNKNOWN_CA", "ALERT_CERTIFICATE_", "ALERT_DECRYPT_ERROR"].contains(where: { "\(error)".contains($0) }):
+            return "the node refuses this client's certificate: it has expired, or is not from the cluster's authority"
         case is NIOSSLError, is BoringSSLError, is NIOSSLExtraError:
             return "no encrypted connection (\(error)): does the node use TLS, with a certificate of this authority for this address?"
         default: return "\(error)"

@@ -1,8 +1,10 @@
+import Sharding
+
 /// Text in rows and columns. A cell may have several lines.
 struct TextTable {
     private var rows: [[[String]]] = []
 
-    mutating func append(_ cells: [[String]]) { rows.append(cells) }
+    mutating func append(_ cells: [[String]]) { rows.append(cells.map { $0.map(PrintableText.line) }) }
 
     func text() -> String {
         let columnCount = rows.map(\.count).max() ?? 0

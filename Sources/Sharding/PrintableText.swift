@@ -1,0 +1,40 @@
+/// Text for a log or a terminal. Names and messages come from users, and must not begin a line, move the cursor or reorder what is shown.
+///
+/// A backslash stays as it is, so text may be escaped twice.
+package enum PrintableText {
+    /// One line. A control character is shown as `\xNN`, or as `\uNNNN` if it is not ASCII.
+    package static func line(_ text: String) -> String {
+        replacingControls(in: text) { $0.isASCII ? "\\x" + digits($0, 2) : "\\u" + digits($0, 4) }
+    }
+
+    /// The same for several lines: line feeds stay.
+    package static func lines(_ text: String) -> String {
+        replacingControls(in: text) { $0 == "\n" ? "\n" : line(String($0)) }
+    }
+
+    /// An encoded JSON document with the same meaning. The encoder has escaped only the characters below the space.
+    package static func json(_ text: String) -> String {
+        replacingControls(in: text) { $0 < " " ? String($0) : "\\u" + digits($0, 4) }
+    }
+
+    private static func replacingControls(in text: String, with replacement: (Unicode.Scalar) -> String) -> String {
+        guard text.unicodeScalars.contains(where: isControl) else { return text }
+        var result = ""
+        for scalar in text.unicodeScalars {
+            if isControl(scalar) { result += replacement(scalar) } else { result.unicodeScalars.append(scalar) }
+        }
+        return result
+    }
+
+    /// C0, DEL and C1; Unicode's separators of lines and paragraphs; its overrides of the writing direction.
+    private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
+        switch scalar.value {
+        case 0..<0x20, 0x7F...0x9F, 0x2028...0x202E, 0x2066...0x2069: true
+        default: false
+        }
+    }
+
+    private static func digits(_ scalar: Unicode.Scalar, _ count: Int) -> String {
+        String(String(0x1_0000 + scalar.value, radix: 16).suffix(count))
+    }
+}
