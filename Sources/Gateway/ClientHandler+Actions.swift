@@ -37,8 +37,10 @@ extension ClientHandler {
             ring.set(shard: shard, of: sequence)
         case .blocked(let request):
             guard let sequence = begin(action, .alone, request.form, client) else { return }
+            waiting.blocked = waiting.next
             let command = BlockedCommand(request, gateway: gateway) { [self] result in
                 blocked = nil
+                waiting.blocked = nil
                 switch result {
                 case .success(let reply): completed(sequence, reply, isQuery: false)
                 case .failure(let error): completed(sequence, .error(error.text))

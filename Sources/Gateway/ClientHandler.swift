@@ -39,6 +39,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     var output: ReplyOutput
     /// The command that waits for its turn.
     var blocked: BlockedCommand?
+    var waiting = WaitingRequests()
     /// Other event loops are working on a request. Later ones wait, since they have to see its effects.
     var isGathering = false
 
@@ -261,6 +262,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func take(_ arguments: Arguments, _ interpreter: CommandInterpreter) -> Action {
         interpreter.client.lastRequestAt = takenAt
         let action = interpreter.interpret(arguments)
+        keepIfWaiting(arguments, action)
         if gateway.hasMonitors, interpreter.client.lastCommand?.flags.contains(.admin) == false {
             gateway.show(arguments, of: interpreter.client)
         }

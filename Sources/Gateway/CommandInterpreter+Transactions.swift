@@ -33,7 +33,8 @@ extension CommandInterpreter {
             client.unwatch()
             throw RequestError("EXECABORT Transaction discarded because of previous errors.")
         }
-        if !client.isUnrestricted { try checkRights(transaction) }
+        // The rights may have changed since the commands were queued.
+        if !client.isUnrestricted, let refusal = gateway.refusal(of: transaction, from: client) { throw refusal }
         return .execute(transaction)
     }
 

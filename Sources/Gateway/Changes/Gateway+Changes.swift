@@ -20,9 +20,18 @@ extension Gateway {
     }
 
     func track(_ client: ClientState, _ mode: Tracking.Mode?) {
-        withClients { $0.tracking.set(mode, for: client.id) }
+        withClients { $0.tracking.set(mode, for: client.id, of: client.user) }
         client.tracking = mode
         sharedStateChanged()
+    }
+
+    /// The client has other rights now. It hears no more of keys that it may not use, so its cache must not keep any.
+    func trackedUserChanged(_ client: ClientState) {
+        guard let mode = client.tracking else { return }
+        withClients { clients in
+            clients.tracking.set(mode, for: client.id, of: client.user)
+            if client.user?.mayUseAllKeys != true { clients.invalidate(nil, for: client.id) }
+        }
     }
 
     /// Remembers that the client reads these keys, if it wants to be told when they change. Call it before the read is sent.

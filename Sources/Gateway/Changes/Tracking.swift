@@ -1,3 +1,5 @@
+import KeyValue
+
 /// Which clients keep which keys in caches of their own (`CLIENT TRACKING`), and have to be told when these change. Clients are named by their
 /// ids.
 struct Tracking {
@@ -27,12 +29,15 @@ struct Tracking {
     private var broadcasts: [UInt64: [[UInt8]]] = [:]
     /// As each client has begun to track.
     private(set) var modes: [UInt64: Mode] = [:]
+    /// The users of those clients that may not use all keys.
+    private var restrictions: [UInt64: User] = [:]
 
     var keyCount: Int { readers.count }
 
     /// Nil ends the client's tracking. Its keys go when they change next, or make room for others.
-    mutating func set(_ mode: Mode?, for client: UInt64) {
+    mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
         modes[client] = mode
+        restrictions[client] = mode != nil && user?.mayUseAllKeys == false ? user : nil
         broadcasts[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
     }
 
@@ -49,7 +54,7 @@ struct Tracking {
     /// Whether a key has changed since the client began to read it. The reply may still have the old value.
     func hasChanged(_ key: [UInt8], since client: UInt64) -> Bool { !(readers[key]?.contains(client) ?? false) }
 
-    /// Returns whom to tell which of these keys have changed.
+    /// Returns whom to tell which of these keys have changed. A client hears only of keys that its user may use.
     mutating func changed(_ keys: [[UInt8]]) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {
@@ -63,7 +68,12 @@ struct Tracking {
                 if !named.isEmpty { told.append((client, named)) }
             }
         }
-        return told
+        guard !restrictions.isEmpty else { return told }
+        return told.compactMap { client, keys -> (client: UInt64, keys: [[UInt8]])? in
+            guard let user = restrictions[client] else { return (client, keys) }
+            let allowed = keys.filter { user.mayUse(Database.name(of: $0)) }
+            return allowed.isEmpty ? nil : (client, allowed)
+        }
     }
 
     mutating func forgetKeys() { readers = [:] }

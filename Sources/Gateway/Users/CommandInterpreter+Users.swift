@@ -32,36 +32,19 @@ extension CommandInterpreter {
     }
 
     func logIn(_ user: User) {
+        let isOther = client.user !== user
         client.user = user
+        if isOther { gateway.trackedUserChanged(client) }
         // While no users are defined any password is accepted. It must not count once there are some.
         client.hasAuthenticated = !gateway.users.isOpen
     }
 
     /// Throws if the client's user may not do this. What is refused behind `MULTI` ends the transaction.
     func checkRights(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
-        guard let user = client.user else {
-            if command.flags.contains(.noAuth) { return }
-            client.transaction?.isAborted = true
-            throw RequestError("NOAUTH Authentication required.")
-        }
-        guard let denial = user.denial(of: command, arguments) else { return }
-        let (reason, object) = denial.logged
-        gateway.refused(reason, object, client, in: client.transaction == nil ? .alone : .transaction)
+        let context: AccessLog.Context = client.transaction == nil ? .alone : .transaction
+        guard let refusal = gateway.refusal(of: command, arguments, from: client, in: context) else { return }
         client.transaction?.isAborted = true
-        throw denial.error(for: user.name)
-    }
-
-    /// The rights may have changed since the commands were queued.
-    func checkRights(_ transaction: QueuedTransaction) throws(RequestError) {
-        for request in transaction.requests {
-            let refusal = request.with { arguments -> RequestError? in
-                do throws(RequestError) {
-                    if let command = try CommandTable.command(of: arguments) { try checkRights(command, arguments) }
-                    return nil
-                } catch { return error }
-            }
-            if let refusal { throw RequestError("EXECABORT Transaction discarded because of: \(refusal.text)") }
-        }
+        throw refusal
     }
 
     // MARK: - ACL

@@ -1,9 +1,11 @@
+import KeyValue
 import Loops
 import NIOCore
 import Synchronization
 
 extension Gateway {
-    /// Lets these users in from now on. Who is connected goes on with the new rights, and is cut off if the user is gone or off.
+    /// Lets these users in from now on. Who is connected goes on with the new rights, and is cut off if the user is gone or off, or may
+    /// no longer get the messages that the connection has asked for.
     package func use(_ users: Users) {
         let note = NIOLoopBound<(ScriptEngine.Denial) -> Void>(
             { [weak self] in self?.refused($0.right.logged.reason, $0.right.logged.object, nil, user: $0.user, in: .script) },
@@ -16,13 +18,61 @@ extension Gateway {
         self.users = users
         for handler in connections {
             guard let client = handler.client else { continue }
-            guard client.hasAuthenticated, let name = client.user?.name else {
+            let former = client.user
+            if client.hasAuthenticated, let name = former?.name {
+                client.user = users[name].flatMap { $0.isOn ? $0 : nil }
+                if client.user == nil {
+                    handler.revoke()
+                    continue
+                }
+            } else {
                 client.user = users.unnamed
-                continue
             }
-            client.user = users[name]
-            if client.user?.isOn != true { handler.closeNow() }
+            guard client.user?.rights != former?.rights else { continue }
+            if mayListen(client) {
+                trackedUserChanged(client)
+                handler.checkWaitingRequests()
+            } else {
+                handler.revoke()
+            }
         }
+    }
+
+    /// Whether the client could still send the commands by which it gets messages.
+    private func mayListen(_ client: ClientState) -> Bool {
+        var requests: [[[UInt8]]] = []
+        for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.names.subscribed.utf8), $0] } }
+        if shared.clients.withLock({ $0.monitors.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }
+        if client.tracking != nil { requests.append(["client", "tracking", "on"].map { Array($0.utf8) }) }
+        return requests.allSatisfy { refusal(of: CopiedArguments($0, in: .first), from: client, in: .alone) == nil }
+    }
+
+    /// Nil if the client's user may do this. A refusal is counted and logged.
+    func refusal(of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: AccessLog.Context)
+        -> RequestError?
+    {
+        guard let user = client.user else { return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH Authentication required.") }
+        guard let denial = user.denial(of: command, arguments) else { return nil }
+        let (reason, object) = denial.logged
+        refused(reason, object, client, in: context)
+        return denial.error(for: user.name)
+    }
+
+    /// The same for a request that was accepted earlier.
+    func refusal(of request: CopiedArguments, from client: ClientState, in context: AccessLog.Context) -> RequestError? {
+        request.with { arguments in
+            (try? CommandTable.command(of: arguments)).flatMap { refusal(of: $0, arguments, from: client, in: context) }
+        }
+    }
+
+    /// The same for `EXEC`.
+    func refusal(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
+        for request in transaction.requests {
+            guard let refusal = refusal(of: request, from: client, in: .transaction) else { continue }
+            client.unwatch()
+            return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")
+        }
+        return nil
     }
 
     /// The client of a script is not known where the script runs.

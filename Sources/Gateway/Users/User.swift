@@ -42,6 +42,11 @@ package final class User: Sendable {
         return denials.first { if case .command = $0 { false } else { true } } ?? denials[0]
     }
 
+    var mayUseAllKeys: Bool { rights.contains(where: \.allowsAllKeys) }
+
+    /// Whether some command may name the key.
+    func mayUse(_ key: [UInt8]) -> Bool { rights.contains { $0.allows(key, []) } }
+
     /// The user as Redis writes one into its files.
     var text: String {
         let flags = [isOn ? "on" : "off"] + (hasNoPassword ? ["nopass"] : [])
