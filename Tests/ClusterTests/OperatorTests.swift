@@ -24,7 +24,7 @@ extension ClusterTests {
             }
             try restore(backup, "  shard1: { keys: \"b*\" }", endsWith: 78, "b*")
             try restore(backup, "  other: { keys: \"a*\" }", endsWith: 78, "'shard1'")
-            try restore(backup, Cluster.usualShards, endsWith: 78, "'shard1'")
+            try restore(backup, "  shard1: { keys: \"a*\" }\n  shard2: { keys: \"b*\" }", endsWith: 78, "'shard1'")
             try restore(cluster.configuration, Self.oneShard, endsWith: 74, "decree backup")
             var bytes = try Data(contentsOf: URL(fileURLWithPath: backup))
             while let value = bytes.range(of: Data("precious".utf8)) { bytes[value.lowerBound] = 0 }
