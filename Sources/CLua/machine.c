@@ -272,6 +272,7 @@ static int performRun(lua_State *lua) {
 
 static ScriptEnd perform(ScriptMachine *machine, Run *run, int respVersion) {
     machine->isStopped = 0;
+    machine->written = 0;
     machine->clientVersion = respVersion;
     machine->scriptVersion = 2;
     lua_sethook(machine->lua, checkTime, LUA_MASKCOUNT, stepsBetweenChecks);

@@ -11,6 +11,8 @@ struct ScriptMachine {
     ScriptHost host;
     size_t memory;
     size_t memoryMax;
+    /// The bytes of this run's reply so far.
+    size_t written;
     int isStopped;
     /// The client's, and the one that the script has chosen by `redis.setresp`.
     int clientVersion;

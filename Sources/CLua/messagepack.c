@@ -72,7 +72,8 @@ static size_t countItems(lua_State *lua, int index, int *isArray) {
 
 /// Packs the value at `index` and pushes it as a string. Lua's buffers use the stack, so that parts are strings of their own.
 static void pushPacked(lua_State *lua, int index, int depth) {
-    luaL_checkstack(lua, 8, "in function pack");
+    // A buffer alone may take half of LUA_MINSTACK.
+    luaL_checkstack(lua, LUA_MINSTACK, "in function pack");
     luaL_Buffer buffer;
     int type = lua_type(lua, index);
     if (type == LUA_TTABLE && depth < depthMax) {

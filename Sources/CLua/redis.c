@@ -30,12 +30,20 @@ static ScriptBytes *takeArguments(lua_State *lua, int count) {
     return arguments;
 }
 
+/// Lua holds a repeated string once, but the host copies each argument.
+static int fitInMemory(const ScriptMachine *machine, const ScriptBytes *arguments, int count) {
+    size_t total = 0;
+    for (int index = 0; index < count; index++) total += arguments[index].count;
+    return total <= machine->memoryMax;
+}
+
 static int call(lua_State *lua, int raisesErrors) {
     ScriptMachine *machine = machineOf(lua);
     int count = lua_gettop(lua);
     const char *failure = count == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
     ScriptBytes *arguments = failure ? NULL : takeArguments(lua, count);
     if (!failure && !arguments) failure = "ERR Lua redis lib command arguments must be strings or integers";
+    if (!failure && !fitInMemory(machine, arguments, count)) failure = "ERR the command's arguments are longer than a script's memory";
     if (failure && raisesErrors) return fail(lua, failure);
     if (failure) {
         lua_createtable(lua, 0, 1);

@@ -117,7 +117,10 @@ void pushReply(lua_State *lua, ScriptBytes reply) {
 
 // MARK: A script's value as a reply
 
-static void writeBytes(ScriptMachine *machine, const char *bytes, size_t count) { machine->host.write(machine->host.owner, bytes, count); }
+static void writeBytes(ScriptMachine *machine, const char *bytes, size_t count) {
+    machine->written += count;
+    machine->host.write(machine->host.owner, bytes, count);
+}
 
 void writeHeader(ScriptMachine *machine, char type, long long number) {
     char line[32];
@@ -241,6 +244,8 @@ static void writeTable(lua_State *lua, ScriptMachine *machine, int depth) {
 
 /// Takes the value off the stack.
 static void writeValue(lua_State *lua, ScriptMachine *machine, int depth) {
+    // A table may contain the same table twice, or itself. The reply of a small value can then be longer than any memory.
+    if (machine->written > machine->memoryMax / 4) luaL_error(lua, "not enough memory");
     if (depth > depthMax || !lua_checkstack(lua, 8)) {
         writeError(machine, "ERR reached lua stack limit", 27);
         lua_pop(lua, 1);
