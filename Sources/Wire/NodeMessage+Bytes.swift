@@ -39,8 +39,7 @@ extension NodeMessage {
         let sentAt = try ProcessTime(from: &reader)
         switch kind {
         case .heartbeat:
-            let lease = try TimeSpan(from: &reader)
-            guard lease <= Self.leaseMax else { throw .malformed("a lease of \(lease.nanoseconds) ns") }
+            let lease = try TimeSpan(leaseFrom: &reader)
             let probe = try ProcessTime?.readOptional(from: &reader)
             let groups = GroupSet(bytes: try reader.byteString())
             self = .heartbeat(NodeHeartbeat(sentAt: sentAt, lease: lease, groups: groups, answeredProbe: probe))
@@ -49,9 +48,6 @@ extension NodeMessage {
             self = .reply(NodeHeartbeatReply(sentAt: sentAt, groups: GroupSet(bytes: try reader.byteString()), probe: probe))
         }
     }
-
-    /// The receiver multiplies the lease, which must not overflow.
-    private static let leaseMax = TimeSpan.milliseconds(3_600_000)
 }
 
 extension ProcessTime: WireCoded {

@@ -49,7 +49,7 @@ extension Heartbeat {
 
     init(from reader: inout BodyReader) throws(WireError) {
         let (ballot, first, chosenUpTo) = (try Ballot(from: &reader), try Slot(from: &reader), try Slot(from: &reader))
-        let (sentAt, lease) = (try Instant(from: &reader), try TimeSpan(from: &reader))
+        let (sentAt, lease) = (try Instant(from: &reader), try TimeSpan(leaseFrom: &reader))
         let (acknowledged, probe) = (try Acknowledgement(from: &reader), try Instant?.readOptional(from: &reader))
         let (hasOffer, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(

@@ -53,6 +53,16 @@ extension TimeSpan: WireCoded {
     init(from reader: inout BodyReader) throws(WireError) { self.init(nanoseconds: Int64(try reader.number())) }
 }
 
+extension TimeSpan {
+    /// The receiver multiplies a lease, which must not overflow.
+    private static let leaseMax: TimeSpan = .milliseconds(3_600_000)
+
+    init(leaseFrom reader: inout BodyReader) throws(WireError) {
+        try self.init(from: &reader)
+        guard self <= Self.leaseMax else { throw .malformed("a lease of \(nanoseconds) ns") }
+    }
+}
+
 extension Acknowledgement: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         ballot.write(to: &bytes)

@@ -88,7 +88,7 @@ struct MessageMaker {
     mutating func messages() -> [Message] {
         let proposed = ballot()
         let stage = Stage(rawValue: UInt8(count(3))) ?? .bootstrapped
-        let lease = TimeSpan(nanoseconds: Int64(number()))
+        let lease = TimeSpan(nanoseconds: Int64(number() % 3_600_000_000_000))
         return [
             .introduction(
                 Introduction(
