@@ -73,7 +73,9 @@ final class PeerLink {
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(envelope, shard: shard) {
             messagesSentByDatagram += 1
         } else {
-            connection?.send { $0.writeSection(envelope, shard: shard, version: $1) }
+            // An older program ends the stream at a longer message.
+            let limit = codec.supportedLevel(of: peer) >= .third ? limits.replicaMessageByteCountMax : limits.messageByteCountMax
+            connection?.send(byteCountMax: limit) { $0.writeSection(envelope, shard: shard, version: $1) }
         }
     }
 

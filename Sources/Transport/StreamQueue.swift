@@ -24,22 +24,24 @@ struct StreamQueue {
 
     /// Returns false, and appends nothing, where the message is longer than allowed.
     /// - Parameter write: gets the frame's version.
-    mutating func append(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
-        guard place(write) else { return false }
+    mutating func append(byteCountMax: Int, _ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
+        guard place(byteCountMax: byteCountMax, write) else { return false }
         messageCount += 1
         return true
     }
 
     /// Does not count as a message, because the counters are about replicas and clients.
-    mutating func append(_ message: LinkMessage) { _ = place { buffer, _ in buffer.writeSection(message) } }
+    mutating func append(_ message: LinkMessage) {
+        _ = place(byteCountMax: limits.messageByteCountMax) { buffer, _ in buffer.writeSection(message) }
+    }
 
-    private mutating func place(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
+    private mutating func place(byteCountMax: Int, _ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         if isSent { clear() }
         let frame = openFrame ?? codec.openFrame(to: peer, in: &buffer)
         openFrame = frame
         let start = buffer.writerIndex
         write(&buffer, frame.version)
-        guard buffer.writerIndex - start <= limits.messageByteCountMax else {
+        guard buffer.writerIndex - start <= byteCountMax else {
             buffer.moveWriterIndex(to: start)
             return false
         }

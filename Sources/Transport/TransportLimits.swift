@@ -5,9 +5,12 @@ package struct TransportLimits: Sendable {
     /// The most bytes in one UDP payload. What does not fit goes by TCP. This is below the MTU of any path that is in use.
     package var datagramByteCountMax = 1400
     /// The most bytes in one frame on a stream. A longer one ends the connection.
-    package var frameByteCountMax = 17 << 20
+    package var frameByteCountMax = 66 << 20
     /// The most bytes in one message. A longer one is dropped and counted.
     package var messageByteCountMax = 16 << 20
+    /// The same between replicas from release 0.3.0 on. A log of release 0.2.0 may hold an entry of up to 64 MiB, which a promise has
+    /// to report and a new member may have to fetch.
+    package var replicaMessageByteCountMax: Int = 65 << 20
     /// A frame on a stream is closed once it has this many bytes, so that its receiver can begin.
     package var frameByteCountAim = 256 << 10
     /// The most bytes that wait for one peer's stream. Further messages are dropped and counted.

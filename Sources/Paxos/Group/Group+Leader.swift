@@ -22,7 +22,8 @@ extension Group {
                 entries.append(noOperation(at: first.advanced(by: entries.count), ballot, stamp))
             }
             stamp = max(stamp, entry.stamp)
-            entries.append(SlottedEntry(slot: slot, entry: Entry(ballot: ballot, stamp: stamp, content: entry.content)))
+            let content = wasNeverSent(entry, at: slot) ? .noOperation : entry.content
+            entries.append(SlottedEntry(slot: slot, entry: Entry(ballot: ballot, stamp: stamp, content: content)))
         }
         var own: Slot?
         if recovered.last.map({ $0.slot < window }) ?? true {
@@ -65,6 +66,13 @@ extension Group {
             recovered.append((row.slot, row.entry))
         }
         return recovered
+    }
+
+    /// True for a command that release 0.2.0 proposed although none of its messages could carry it. Only its proposer has accepted it, so
+    /// it was not chosen unless one vote is a quorum. The size is a fact about that release and not a setting.
+    private func wasNeverSent(_ entry: Entry, at slot: Slot) -> Bool {
+        guard case .command(let command) = entry.content, command.count > 16 << 20 else { return false }
+        return configurations.governing(slot).quorum > 1
     }
 
     private func noOperation(at slot: Slot, _ ballot: Ballot, _ stamp: Stamp) -> SlottedEntry {

@@ -1,0 +1,37 @@
+import Paxos
+import Testing
+
+private let n1 = NodeID(rawValue: 1)
+
+/// Tests what a leader does with a command that release 0.2.0 accepted but could not send.
+@Suite struct OversizedEntryTests {
+    private static let messageBytesMax: Int = 16 << 20
+
+    /// The sizes of the commands that n1 applies after it proposed one that no other replica received, restarted, and led again.
+    private func recoveredSizes(ofCommandWith byteCount: Int, voters: UInt16) throws -> [Int] {
+        var fixture = try Fixture(voters)
+        try fixture.elect(n1)
+        fixture.step(n1, .proposed([[UInt8](repeating: 7, count: byteCount)], stamp: Stamp(rawValue: 1)))
+        let write = try #require(fixture.unsynced[0])
+        try fixture.ledgers[0].commit(write)
+        fixture.mail = []
+        fixture.restart(n1)
+        fixture.pass(fixture.settings.electionTimeout * 4)
+        try fixture.elect(n1)
+        fixture.propose(["next"], at: n1, stamp: 2)
+        try fixture.settle()
+        return fixture.applied[0].compactMap { row in
+            guard case .command(let command) = row.entry.content else { return nil }
+            return command.count
+        }
+    }
+
+    @Test func aCommandThatNoMessageCarriedIsReplaced() throws {
+        #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: 3) == [4])
+    }
+
+    @Test func aCommandThatMayHaveBeenChosenIsKept() throws {
+        #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax, voters: 3) == [Self.messageBytesMax, 4])
+        #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: 1) == [Self.messageBytesMax + 1, 4])
+    }
+}
