@@ -56,7 +56,7 @@ extension CommandInterpreter {
             if case .evaluate(let reference) = command.verb {
                 try enqueueScript(arguments, reference)
             } else if case .callFunction = command.verb {
-                let keys = try Script.Call(function: arguments).keys.map(client.database.stored)
+                let keys = try functionKeys(arguments)
                 try checkTogether(keys)
                 client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
             } else if command.verb.isComputed {
@@ -68,10 +68,15 @@ extension CommandInterpreter {
                 let keys: [[UInt8]] = if case .command(let command, _) = part { command.keys.all } else { [] }
                 if case .command = part { try checkTogether(keys) }
                 client.transaction?.append(CopiedArguments(arguments), keys: keys)
+                if case .command(let command, _) = part { client.transaction?.commandByteCount += command.byteCount }
             }
             let (byteCount, bound) = (client.transaction?.byteCount ?? 0, gateway.limits.commandBytesMax)
             guard byteCount <= bound else {
                 throw RequestError("ERR a transaction of \(byteCount) bytes is over the limit of \(bound): split it")
+            }
+            // A short dump can stand for a long command. The shard checks the exact size; this bounds the memory that `EXEC` needs for it.
+            guard client.transaction?.commandByteCount ?? 0 <= 4 * bound else {
+                throw RequestError("ERR the commands of a transaction expand to more than \(4 * bound) bytes: split it")
             }
             return .reply(.simple("QUEUED"))
         } catch {

@@ -97,7 +97,7 @@ final class CommandParser: Sendable {
         case .mutation(let mutation, _): (byteCount, noun) = (mutation.byteCount, "write")
         case .query(.command(.query(let query)), _): (byteCount, noun) = (query.byteCount, "read")
         case .blocked(let request): (byteCount, noun) = (request.command.byteCount, "write")
-        case .query(.scan(_, _, let pattern?, _, _, _), _): (byteCount, noun) = (pattern.count, "read")
+        case .query(.scan(_, _, let pattern?, _, _, _), _), .keys(let pattern, _): (byteCount, noun) = (pattern.count, "read")
         default: return action
         }
         let bound = limits.commandBytesMax
@@ -107,13 +107,19 @@ final class CommandParser: Sendable {
 
     // MARK: - Arguments
 
+    /// A key as it is stored.
     func key(_ arguments: Arguments, _ index: Int) throws(RequestError) -> [UInt8] {
+        arguments.database.stored(try name(arguments, index))
+    }
+
+    /// A key or a channel as the client names it.
+    func name(_ arguments: Arguments, _ index: Int) throws(RequestError) -> [UInt8] {
         let bytes = arguments[index]
         let bound = settings.keyBytesMax
         guard bytes.count <= bound else {
             throw RequestError("ERR key of \(bytes.count) bytes is over the limit of \(bound) (key-bytes)")
         }
-        return arguments.database.stored([UInt8](bytes))
+        return [UInt8](bytes)
     }
 
     func value(_ arguments: Arguments, _ index: Int) throws(RequestError) -> [UInt8] {

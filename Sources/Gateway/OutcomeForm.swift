@@ -101,7 +101,7 @@ extension ByteBuffer {
             if !isEmpty { for key in keys { writeBulk(key) } }
         case (.memory(let keyByteCount), .integers(let sizes)):
             // A row has about as much besides.
-            write((sizes.first ?? nil).map { .integer($0 + Int64(keyByteCount) + 64) } ?? .null, as: version)
+            write((sizes.first ?? nil).map { .integer($0 &+ Int64(keyByteCount + 64)) } ?? .null, as: version)
         case (.libraries(let listing), .values(let libraries)):
             write(listing.reply(libraries.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }), as: version)
         case (.geo(let form), .values(let scores)): write(Reply(form, scores), as: version)
@@ -190,7 +190,7 @@ extension CommandFailure {
         case .shardNotEmpty: "ERR keys can only move to a shard that has none: nothing happened"
         case .expiryPending: "UNAVAILABLE a key has just expired: nothing happened"
         case .answersTooLarge:
-            "ERR the answer takes more than \(StateMachine.answerBytesMax >> 20) MiB, or \(Transaction.outcomeBytesMax >> 20) MiB in a transaction: nothing happened"
+            "ERR the answer takes more than \(StateMachine.answerBytesMax >> 20) MiB, or \(Transaction.outcomeBytesMax >> 20) MiB in a transaction, or more than one node sends another: nothing happened, ask for less"
         case .wrongKind: "WRONGTYPE Operation against a key holding the wrong kind of value"
         case .fieldNotAnInteger: "ERR hash value is not an integer"
         case .fieldNotADecimal: "ERR hash value is not a float"

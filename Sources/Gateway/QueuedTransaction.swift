@@ -15,13 +15,16 @@ struct QueuedTransaction {
     /// Then the shard's leader carries the whole transaction out.
     private(set) var hasScripts = false
     private(set) var byteCount = 0
+    /// The approximate size of the commands that the requests stand for.
+    var commandByteCount: Int = 0
     /// The keys of all commands lie in this key's shard.
     private(set) var key: [UInt8]?
     /// A command was refused, so `EXEC` carries nothing out.
     var isAborted = false
 
     mutating func append(_ request: CopiedArguments, keys: [[UInt8]], isScript: Bool = false) {
-        requests.append(request)
+        // An aborted transaction keeps no further request, or its memory would have no limit.
+        if !isAborted { requests.append(request) }
         key = key ?? keys.first
         byteCount += request.byteCount + 16
         if isScript { hasScripts = true }

@@ -2,6 +2,9 @@
 ///
 /// The first database's keys are stored as they are. In any other one, a mark and the database's number stand behind the key. So a key belongs to the same
 /// shard in every database. Only what concerns all keys of a database has to know of the mark.
+///
+/// A key of the first database may itself end like that of another. It is escaped: the mark and a 0 are appended. So is a key that ends like an
+/// escaped one.
 package struct Database: Hashable, Sendable {
     package static let count = 16
     package static let first = Database(number: 0)
@@ -19,19 +22,37 @@ package struct Database: Hashable, Sendable {
     /// No text ends like this: 0xFF is no part of UTF-8. SQLite's shell shows a text up to its first 0.
     private static let mark: [UInt8] = [0x00, 0xFF, 0x64, 0x62, 0xFF]
 
-    private static func isMarked(_ key: [UInt8]) -> Bool {
-        guard let number = key.last, 0 < number, number < count, key.count > mark.count else { return false }
-        return key.dropLast().suffix(mark.count).elementsEqual(mark)
+    private static let suffixCount: Int = mark.count + 1
+
+    /// The number after the mark, if the key's first `end` bytes end with both.
+    private static func markedNumber(of key: [UInt8], end: Int) -> UInt8? {
+        guard end > 0, key[end - 1] < count, end >= suffixCount, key[(end - suffixCount)..<(end - 1)].elementsEqual(mark) else {
+            return nil
+        }
+        return key[end - 1]
     }
 
+    /// Whether the bytes end with the mark of another database than the first, and any number of escapes.
+    private static func isMarked(_ key: [UInt8]) -> Bool {
+        var end = key.count
+        while let number = markedNumber(of: key, end: end) {
+            if number > 0 { return true }
+            end -= suffixCount
+        }
+        return false
+    }
+
+    /// Whether a stored key is an escaped one of the first database.
+    package static func isEscaped(_ key: [UInt8]) -> Bool { key.last == 0 && isMarked(key) }
+
     /// The database to which a stored key belongs.
-    package init(of key: [UInt8]) { self.init(number: Self.isMarked(key) ? key[key.count - 1] : 0) }
+    package init(of key: [UInt8]) { self.init(number: Self.markedNumber(of: key, end: key.count) ?? 0) }
 
     /// A client's key as it is stored.
-    package func stored(_ name: [UInt8]) -> [UInt8] { number == 0 ? name : name + Self.mark + [number] }
+    package func stored(_ name: [UInt8]) -> [UInt8] { number == 0 && !Self.isMarked(name) ? name : name + Self.mark + [number] }
 
     /// A stored key as clients know it.
-    package static func name(of key: [UInt8]) -> [UInt8] { isMarked(key) ? Array(key.dropLast(mark.count + 1)) : key }
+    package static func name(of key: [UInt8]) -> [UInt8] { isMarked(key) ? Array(key.dropLast(suffixCount)) : key }
 }
 
 /// How many keys each database has, apart from the first one.

@@ -7,7 +7,8 @@ package struct Glob: Hashable, Sendable {
     fileprivate enum Token: Hashable {
         case byte(UInt8)
         case anyByte
-        case oneOf(ByteSet)
+        /// Indirect, so that the other tokens of a long pattern stay small.
+        indirect case oneOf(ByteSet)
         case anyBytes
     }
 

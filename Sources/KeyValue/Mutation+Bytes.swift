@@ -50,6 +50,9 @@ extension Mutation {
             }
         }
 
+        /// Whether the leader adds `SessionCommand.answerBytesMax` to the command.
+        var hasAnswerLimit: Bool { self == .transaction || self == .collection }
+
         /// Whether a transaction may contain the command.
         var canBePart: Bool {
             switch self {
@@ -101,6 +104,9 @@ extension Mutation {
         case .transfer: .transfer
         }
     }
+
+    /// Whether the command needs version 2 of the byte form of `SessionCommand`.
+    package var hasLongFirstKey: Bool { firstKey.count > SessionCommand.keyBytesMax }
 
     /// Empty if the command has no key.
     var firstKey: [UInt8] {

@@ -66,6 +66,8 @@ extension Query {
         self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try Query(from: &reader) }
     }
 
+    static func isTransaction(_ bytes: [UInt8]) -> Bool { bytes.starts(with: [version, Kind.transaction.rawValue]) }
+
     package func write(to writer: inout ByteWriter) {
         writer.write(Self.version)
         writer.write(kind.rawValue)

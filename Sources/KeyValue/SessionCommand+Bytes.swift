@@ -53,12 +53,19 @@
 /// The ledger's views read this form, in SQL (`migrations/ledger`).
 ///
 /// Kinds 19 to 22, 24 and 27 end with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
+/// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of kinds 24 and 27.
+///
+/// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
+/// count of bytes and the bytes.
 extension SessionCommand {
     package static let version: UInt8 = 1
-    /// The limit of this form. A cluster's own limit is lower.
+    private static let longKeyVersion: UInt8 = 2
+    /// The longest first key of version 1. A database's mark can make a stored key longer.
     package static let keyBytesMax = Int(UInt16.max)
 
-    /// The first key must have at most `keyBytesMax` bytes. Whoever accepts commands has to check that.
+    private static let limitByteCount = MemoryLayout<UInt32>.size
+    private static let timeByteCount = MemoryLayout<UInt64>.size
+
     package var bytes: [UInt8] {
         var writer = ByteWriter(capacity: 40 + mutation.byteCount)
         write(to: &writer)
@@ -67,16 +74,18 @@ extension SessionCommand {
 
     package func write(to writer: inout ByteWriter) {
         let key = mutation.firstKey
-        precondition(key.count <= Self.keyBytesMax, "a key was accepted that the log's form can't hold")
-        writer.write(Self.version)
+        let isKeyLong = key.count > Self.keyBytesMax
+        writer.write(isKeyLong ? Self.longKeyVersion : Self.version)
         writer.write(mutation.kind.rawValue)
-        writer.writeBigEndian(UInt16(key.count))
-        writer.write(raw: key)
+        writer.writeBigEndian(isKeyLong ? 0 : UInt16(key.count))
+        if !isKeyLong { writer.write(raw: key) }
         writer.write(session.rawValue)
         writer.write(sequence)
         writer.write(answeredBelow)
         writer.write(previous)
+        if isKeyLong { writer.write(counted: key) }
         mutation.writeRest(to: &writer)
+        if let answerBytesMax, mutation.kind.hasAnswerLimit { writer.write(answerBytesMax) }
         if mutation.kind.hasTime { writer.write(time) }
     }
 
@@ -86,14 +95,37 @@ extension SessionCommand {
 
     package init(from reader: inout ByteReader) throws(CodingError) {
         let version = try reader.read(UInt8.self)
-        guard version == Self.version else { throw .unknownVersion(version) }
+        guard version == Self.version || version == Self.longKeyVersion else { throw .unknownVersion(version) }
         let number = try reader.read(UInt8.self)
         guard let kind = Mutation.Kind(rawValue: number) else { throw .unknownKind(number) }
-        let key = try reader.read(raw: Int(try reader.readBigEndian(UInt16.self)))
+        var key = try reader.read(raw: Int(try reader.readBigEndian(UInt16.self)))
+        let (session, sequence) = (SessionID(rawValue: try reader.read()), try reader.read(UInt64.self))
+        let (answeredBelow, previous) = (try reader.read(UInt64.self), try reader.read(UInt64.self))
+        if version == Self.longKeyVersion {
+            guard key.isEmpty else { throw .malformed("a long key") }
+            key = try reader.readCounted()
+            guard key.count > Self.keyBytesMax else { throw .malformed("a long key") }
+        }
+        let mutation = try Mutation(kind: kind, firstKey: key, restFrom: &reader)
+        let hasLimit = kind.hasAnswerLimit && reader.remaining == Self.limitByteCount + Self.timeByteCount
+        let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
         self.init(
-            session: SessionID(rawValue: try reader.read()), sequence: try reader.read(), answeredBelow: try reader.read(),
-            previous: try reader.read(), mutation: try Mutation(kind: kind, firstKey: key, restFrom: &reader),
-            time: kind.hasTime ? try reader.read() : 0)
+            session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation,
+            time: kind.hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax)
+    }
+
+    /// Whether the command has the form of version 2.
+    package static func hasLongKey(_ bytes: [UInt8]) -> Bool { bytes.first == longKeyVersion }
+
+    /// Whether the leader has to add `answerBytesMax` to the command, from feature level 3 on.
+    package static func needsAnswerLimit(_ bytes: [UInt8]) -> Bool {
+        bytes.count > timeByteCount && bytes[1] >= Mutation.Kind.transaction.rawValue
+            && Mutation.Kind(rawValue: bytes[1])?.hasAnswerLimit ?? false
+    }
+
+    /// Requires that `needsAnswerLimit`, and that the command has no limit yet.
+    package static func add(answerBytesMax: UInt32, to bytes: inout [UInt8]) {
+        withUnsafeBytes(of: answerBytesMax.littleEndian) { bytes.insert(contentsOf: $0, at: bytes.count - timeByteCount) }
     }
 
     /// Whether the leader has to carry the command out, instead of proposing it as it is.
@@ -113,7 +145,8 @@ extension SessionCommand {
     /// would stop the other replicas.
     package static func isReadable(_ bytes: [UInt8], atLevel level: UInt16) -> Bool {
         guard let command = try? SessionCommand(bytes: bytes) else { return false }
-        return command.mutation.neededLevel <= level
+        // The leader adds the limit. A second one would make the entry unreadable.
+        return command.answerBytesMax == nil && command.mutation.neededLevel <= level && (level >= 3 || !hasLongKey(bytes))
     }
 
     /// False for commands that free room or need none: deletes, and a session's own commands. A leader accepts these while a disk is full.

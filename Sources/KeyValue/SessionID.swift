@@ -30,9 +30,13 @@ package struct SessionCommand: Hashable, Sendable {
     package let mutation: Mutation
     /// The group's time, which the leader adds to a command whose effect depends on it. In milliseconds since 1970; 0 for other commands.
     package let time: UInt64
+    /// The largest answer that can reach the client. From feature level 3 on, the leader adds it to transactions and to commands on
+    /// collections. A command with a larger answer changes nothing.
+    package let answerBytesMax: UInt32?
 
     package init(
-        session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, mutation: Mutation, time: UInt64 = 0
+        session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, mutation: Mutation, time: UInt64 = 0,
+        answerBytesMax: UInt32? = nil
     ) {
         self.session = session
         self.sequence = sequence
@@ -40,5 +44,6 @@ package struct SessionCommand: Hashable, Sendable {
         self.previous = previous
         self.mutation = mutation
         self.time = time
+        self.answerBytesMax = answerBytesMax
     }
 }

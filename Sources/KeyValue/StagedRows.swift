@@ -163,8 +163,16 @@ extension StagedRows {
     }
 }
 
-extension StagedRows where Base: Rows {
-    package func commit(to rows: inout Base, slot: UInt64) throws {
+extension StagedRows {
+    /// The changes alone, for `commit`. While a copy of the base is alive, the first write to it copies everything that it holds in memory.
+    func withoutBase() -> StagedRows<MemoryRows> {
+        var other = StagedRows<MemoryRows>(over: MemoryRows())
+        other.changes = changes.mapValues { .init(row: $0.row, replaces: $0.replaces) }
+        (other.order, other.elements, other.removed, other.isAnew) = (order, elements, removed, isAnew)
+        return other
+    }
+
+    package func commit(to rows: inout some Rows, slot: UInt64) throws {
         if isAnew { rows.removeAll() }
         for key in order {
             guard let change = changes[key] else { continue }
@@ -178,7 +186,7 @@ extension StagedRows where Base: Rows {
     }
 
     private func write(
-        _ row: (content: RowContent, state: KeyState), at key: [UInt8], to rows: inout Base, _ slot: UInt64
+        _ row: (content: RowContent, state: KeyState), at key: [UInt8], to rows: inout some Rows, _ slot: UInt64
     ) throws {
         let expiry: Expiry = row.state.expiresAt.map { .at($0) } ?? .never
         guard case .collection(var collection) = row.content else {

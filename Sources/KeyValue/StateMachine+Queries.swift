@@ -12,7 +12,11 @@ extension StateMachine {
         switch query {
         case .get(let key): return .value(try rows.value(of: key))
         case .getMany(let keys):
-            return .values(try keys.map { key in do { return try rows.value(of: key) } catch is WrongKind { return nil } })
+            var reads = SharedReads<[UInt8], [UInt8]>()
+            return .values(
+                try keys.map { key in
+                    do { return try reads.value(of: key, byteCount: \.count) { try rows.value(of: key) } } catch is WrongKind { return nil }
+                })
         case .exists(let keys):
             var count: Int64 = 0
             for key in keys where try rows.state(of: key) != nil { count += 1 }
@@ -121,7 +125,7 @@ extension StateMachine {
         if let database, rows.size(of: database) != rows.count { keys = keys.filter { Database(of: $0) == database } }
         if let glob = pattern.map({ Glob($0) }) { keys = keys.filter { glob.matches(database == nil ? $0 : Database.name(of: $0)) } }
         if let kind { keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false } }
-        if let database, database != .first { keys = keys.map(Database.name(of:)) }
+        if database != nil { keys = keys.map(Database.name(of:)) }
         return .page(next: next, keys: keys)
     }
 }

@@ -11,6 +11,8 @@ package struct StateMachine: Hashable, Sendable {
     package private(set) var transfers: KeyTransfers
     /// Every replica of a shard must have the same.
     let valueBytesMax: Int
+    /// Changes only while a command is applied.
+    private(set) var rules: EntryRules = .outsideOfLog
 
     package init(
         sessions: Sessions = Sessions(), libraries: FunctionLibraries = FunctionLibraries(), transfers: KeyTransfers = KeyTransfers(),
@@ -37,6 +39,8 @@ package struct StateMachine: Hashable, Sendable {
         switch sessions.admit(command, stamp: stamp) {
         case .settled(let outcome): return outcome
         case .fresh(let place):
+            rules = EntryRules(command)
+            defer { rules = .outsideOfLog }
             let outcome: Outcome =
                 switch command.mutation {
                 case .transfer(.libraries(let attempt, let change)) where transfers.isCopying(attempt): libraries.apply(change)
@@ -44,6 +48,7 @@ package struct StateMachine: Hashable, Sendable {
                 case .changeLibraries(let change): libraries.apply(change)
                 case let mutation where !transfers.servesAll && !transfers.serves(.mutation(mutation)): .failed(.keysElsewhere)
                 case .transaction(let transaction): try perform(transaction, slot: slot, on: &rows)
+                case .collection(let command): try performWithinLimit(command, slot: slot, on: &rows)
                 default: try perform(command.mutation, slot: slot, on: &rows)
                 }
             sessions.keep(outcome, of: command, place: place)

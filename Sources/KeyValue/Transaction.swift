@@ -17,6 +17,8 @@ package struct Transaction: Hashable, Sendable {
 
     /// The answers of one transaction, in bytes. Every replica keeps them for a retry. More than that would be too much, and nothing happens.
     package static let outcomeBytesMax = 8 << 20
+    /// The same for a transaction that only reads. It is more than a gateway holds for its clients.
+    package static let readBytesMax = 256 << 20
 
     /// The first key of the first mutation that has one, by which the log shows the transaction.
     var firstWrittenKey: [UInt8] {
@@ -91,7 +93,7 @@ extension StateMachine {
                 case .mutation(let mutation): try perform(mutation, slot: slot, on: &staged)
                 }
             if transaction.reply == nil { byteCount += outcome.byteCount }
-            guard byteCount <= Transaction.outcomeBytesMax else { return .failed(.answersTooLarge) }
+            guard byteCount <= min(Transaction.outcomeBytesMax, rules.answerBytesMax) else { return .failed(.answersTooLarge) }
             outcomes.append(outcome)
         }
         try staged.commit(to: &rows, slot: slot)
@@ -103,7 +105,15 @@ extension StateMachine {
             return .transaction(nil)
         }
         var outcomes: [Outcome] = []
-        for case .query(let query) in transaction.commands { outcomes.append(try answer(query, from: rows, at: time)) }
+        var byteCount = 0
+        for case .query(let query) in transaction.commands {
+            let outcome = try answer(query, from: rows, at: time)
+            outcomes.append(outcome)
+            // No client sends `elements`. A transfer of keys does, and has to get them however large they are.
+            if case .elements = query { continue }
+            byteCount += outcome.byteCount
+            guard byteCount <= Transaction.readBytesMax else { return .failed(.answersTooLarge) }
+        }
         return .transaction(outcomes)
     }
 
@@ -187,9 +197,10 @@ extension Command {
     fileprivate init(partFrom reader: inout ByteReader) throws(CodingError) {
         let number = try reader.read(UInt8.self)
         if number == 0 {
-            let query = try Query(bytes: try reader.readCounted())
-            if case .transaction = query { throw .malformed("a transaction in another one") }
-            self = .query(query)
+            let bytes = try reader.readCounted()
+            // The check precedes decoding, since deeply nested transactions would overflow the stack.
+            guard !Query.isTransaction(bytes) else { throw .malformed("a transaction in another one") }
+            self = .query(try Query(bytes: bytes))
             return
         }
         guard let kind = Mutation.Kind(rawValue: number) else { throw .unknownKind(number) }

@@ -31,9 +31,13 @@ final class EarlyCommands {
         !waiting.isEmpty || status.level < .newest && Self.neededLevel(command) > status.level.rawValue
     }
 
-    /// Tables of the first release do not count the keys of other databases.
+    /// Tables of the first release do not count the keys of other databases. The second release lists an escaped key with its escape, and
+    /// can't read an entry with a long first key.
     private static func neededLevel(_ command: Command) -> UInt16 {
-        command.keys.all.contains { Database(of: $0) != .first } ? 2 : command.neededLevel
+        let keys = command.keys.all
+        if keys.contains(where: Database.isEscaped) { return 3 }
+        if case .mutation(let mutation) = command, mutation.hasLongFirstKey { return 3 }
+        return max(keys.contains { Database(of: $0) != .first } ? 2 : 1, command.neededLevel)
     }
 
     func take(_ command: Command, completion: @escaping (ServiceReply) -> Void) {

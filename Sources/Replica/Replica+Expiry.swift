@@ -67,12 +67,15 @@ extension Replica {
             proposals[proposals.count - 1] = Proposal(origin: last.origin, session: .none, sequence: 0, command: command)
             return
         }
-        proposeOwn(.removeExpired(keys: keys), time: time)
+        for command in limits.removals(of: keys, at: time) { proposeOwn(command: command) }
     }
 
     /// Proposes a command of the leader itself. It belongs to no session, and is lost with the leadership.
-    func proposeOwn(_ mutation: Mutation, time: UInt64 = 0) {
-        let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time).bytes
+    func proposeOwn(_ mutation: Mutation) {
+        proposeOwn(command: SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes)
+    }
+
+    private func proposeOwn(command: [UInt8]) {
         proposals.append(Proposal(origin: group.identity.node, session: .none, sequence: 0, command: command))
         proposalBytes += command.count
         timing.requestTurn()

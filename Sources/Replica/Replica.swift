@@ -14,7 +14,7 @@ final class Replica {
     /// The node that should lead, unless it is this one.
     private var preferredPeer: NodeID?
     private let stalenessMax: TimeSpan
-    private let limits: ShardLimits
+    let limits: ShardLimits
     private let ledger: any LedgerPort
     let table: any TablePort
     let timing: any TimingPort
@@ -158,10 +158,8 @@ final class Replica {
         return sequence <= progress.lastProposed && sequence > progress.lastApplied
     }
 
-    /// Refused unless this replica leads and proposed, or has queued, what the session sent before. Returns whether the command will be
-    /// proposed.
-    @discardableResult
-    func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8]) -> Bool {
+    /// Refused unless this replica leads and proposed, or has queued, what the session sent before. True if the command will be proposed.
+    @discardableResult func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8]) -> Bool {
         func refuse(_ refusal: Refusal) -> Bool {
             answer(.refused(origin, session, sequence, refusal))
             return false
@@ -180,8 +178,10 @@ final class Replica {
         guard previous == 0 || progress?.lastProposed == previous else { return refuse(.notLeader(nil)) }
         guard !refusesWrites || !SessionCommand.needsRoom(command) else { return refuse(.diskFull) }
         guard proposals.count < limits.proposalsMax, proposalBytes + command.count <= limits.proposalBytesMax else { return refuse(.busy) }
+        guard limits.admits(proposal: command, at: status.level) else { return refuse(.busy) }
         var command = command
         guard addTime(to: &command) else { return refuse(.notLeader(nil)) }
+        addAnswerLimit(to: &command, for: origin)
         if let known {
             sessions.values[known].lastProposed = sequence
         } else {

@@ -117,6 +117,7 @@ final class ShardClient {
     // MARK: Commands
 
     func write(_ mutation: Mutation, completion: @escaping Completion) {
+        if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
         guard writes.count < limits.writesMax else {
             return completion(.failed(full))
         }
@@ -126,6 +127,7 @@ final class ShardClient {
     }
 
     func query(_ query: Query, completion: @escaping Completion) {
+        if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
         guard queries.count < limits.queriesMax else {
             return completion(.failed(full))
         }

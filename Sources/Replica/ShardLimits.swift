@@ -5,9 +5,11 @@ package struct ShardLimits: Hashable, Sendable {
     /// Proposals that wait for the leader's next batch.
     package var proposalsMax = 8192
     package var proposalBytesMax = 64 << 20
+    /// The largest command in its byte form. With the fields around it, it fits into a message that every release takes.
+    package var encodedBytesMax: Int = (16 << 20) - 1024
     /// Reads that wait for the table or for a proof of leadership.
     package var readsMax = 16384
-    /// The largest answer to a read from another node, in bytes. It is smaller than a message between nodes may be.
+    /// The largest answer that one node sends another, in bytes. It is smaller than a message between nodes may be.
     package var remoteAnswerBytesMax = 15 << 20
     /// Commands of this node's clients that wait for an answer. This is below the number that a session may hold.
     package var writesMax = 8000

@@ -139,8 +139,8 @@ import Testing
         let newer = Self.command(.deleteIfEqual(key: bytes("a"), expected: bytes("b"))).bytes
         #expect(SessionCommand.isReadable(newer, atLevel: 2) && !SessionCommand.isReadable(newer, atLevel: 1))
         for mutation in Self.newer { #expect(mutation.neededLevel == 2, "\(mutation)") }
-        command[0] = 2
-        #expect(throws: CodingError.unknownVersion(2)) { try SessionCommand(bytes: command) }
+        command[0] = 3
+        #expect(throws: CodingError.unknownVersion(3)) { try SessionCommand(bytes: command) }
         #expect(throws: CodingError.unknownVersion(0)) { try Query(bytes: [0, 1]) }
         #expect(throws: CodingError.unknownKind(0)) { try Query(bytes: [1, 0]) }
         #expect(throws: CodingError.unknownVersion(255)) { try Outcome(bytes: [255, 1]) }

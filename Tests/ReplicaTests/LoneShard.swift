@@ -16,6 +16,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     var rowsHash: TableHash?
     /// The number of entries in each batch that was handed to the table.
     private(set) var applied: [Int] = []
+    /// The commands among them, in their byte form.
+    private(set) var commands: [[UInt8]] = []
     /// Called once, when the table has applied its next batch and the server does not know yet.
     var whileApplying: (() -> Void)?
     private var pending: [() -> Void] = []
@@ -146,6 +148,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     func apply(_ entries: [SlottedEntry]) {
         applied.append(entries.count)
+        for row in entries { if case .command(let bytes) = row.entry.content { commands.append(bytes) } }
         pending.append { [unowned self] in
             var applied: [AppliedCommand] = []
             for row in entries {

@@ -132,6 +132,8 @@ extension CommandParser {
         return act(.streamRange, try key(arguments, 1), numbers: numbers, .tree)
     }
 
+    private static let repetitionsMax: Int = 16
+
     /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key … id …`;
     /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key … id …`
     private func read(_ verb: CollectionVerb, _ arguments: Arguments) throws(RequestError) -> Action {
@@ -166,6 +168,10 @@ extension CommandParser {
         }
         guard !isGroup || !names.isEmpty else { throw RequestError("ERR Missing GROUP option for XREADGROUP") }
         let keys = try keys(arguments, index + 1...index + rest / 2)
+        // Each mention of a stream has an answer of its own, so a short request could ask for any amount of memory.
+        guard keys.count <= Self.repetitionsMax || keys.count - Set(keys).count <= Self.repetitionsMax else {
+            throw RequestError("ERR the list of streams repeats keys more than \(Self.repetitionsMax) times: name each stream once")
+        }
         var ids: [StreamID] = []
         for place in index + 1 + rest / 2..<arguments.count {
             let text = arguments.text(place)

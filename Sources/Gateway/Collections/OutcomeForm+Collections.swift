@@ -202,6 +202,7 @@ extension Reply {
     fileprivate init?(_ description: StreamDescription, _ parts: [Outcome]) {
         switch description {
         case .stream:
+            guard parts.count == 7 else { return nil }
             self = .map(
                 Self.stream(parts) + [
                     .text("groups"), Reply(parts[4]), .text("first-entry"), Reply(parts[5]), .text("last-entry"), Reply(parts[6]),
@@ -235,7 +236,7 @@ extension Reply {
         // Clients expect to learn how many blocks there are. Here these are the entries that `~` removes together.
         var blockCount: Int64 = 0
         if case .integer(let count) = parts[0] {
-            blockCount = (count + Int64(StreamTrimming.entriesPerBlock) - 1) / Int64(StreamTrimming.entriesPerBlock)
+            blockCount = count > 0 ? (count - 1) / Int64(StreamTrimming.entriesPerBlock) + 1 : 0
         }
         return [
             .text("length"), Reply(parts[0]), .text("radix-tree-keys"), .integer(blockCount), .text("radix-tree-nodes"),
@@ -274,7 +275,7 @@ extension Reply {
         return .map([
             .text("name"), .bulk(group.name), .text("last-delivered-id"), .bulk(group.last.text),
             .text("entries-read"), count(group.readCount), .text("lag"), count(group.lag),
-            .text("pel-count"), .integer(Int64(clamping: group.consumers.reduce(0) { $0 + $1.pendingCount })),
+            .text("pel-count"), .integer(Int64(clamping: group.consumers.reduce(0) { $0 &+ $1.pendingCount })),
             .text("pending"),
             .array(
                 pending.map { .array([.bulk($0.delivery.id.text), .bulk($0.consumer), count($0.delivery.time), count($0.delivery.count)]) }),

@@ -190,6 +190,12 @@ struct DumpReader {
         }
     }
 
+    private static func instant(_ first: Int64, plus span: Int64) throws(RequestError) -> Int64 {
+        let (sum, overflows) = first.addingReportingOverflow(span)
+        guard !overflows else { throw .badFormat }
+        return sum
+    }
+
     private mutating func hashWithTimes() throws(RequestError) -> KeyContents {
         let first = try number(byteCount: 8)
         var (times, items): ([Int64], [[UInt8]]) = ([], [])
@@ -197,7 +203,7 @@ struct DumpReader {
             let time = try length()
             guard first >= 0, time < 1 << 48 else { throw .badFormat }
             // Since the first time, and 1 more. 0 stands for none.
-            times.append(time == 0 ? 0 : first &+ Int64(time) - 1)
+            times.append(time == 0 ? 0 : try Self.instant(first, plus: Int64(time) - 1))
             items += [try text(), try text()]
         }
         return .collection(.hash, numbers: times, items: items)

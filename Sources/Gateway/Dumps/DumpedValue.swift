@@ -18,6 +18,10 @@ enum DumpedValue {
     /// `valueBytesMax` bounds each value. `commandBytesMax` bounds all of them together, also those that a few bytes describe.
     static func contents(_ bytes: [UInt8], valueBytesMax: Int, commandBytesMax: Int) throws(RequestError) -> KeyContents {
         guard bytes.count > footerByteCount else { throw damaged }
+        // Each byte may become an element, and an element takes much more memory than a byte.
+        guard bytes.count <= 2 * commandBytesMax else {
+            throw RequestError("ERR a payload of \(bytes.count) bytes is more than a write of \(commandBytesMax) bytes can hold")
+        }
         let stored = bytes.suffix(8).reversed().reduce(0 as UInt64) { $0 << 8 | UInt64($1) }
         // Redis writes 0 where checksums are switched off.
         guard stored == 0 || stored == checksum(bytes.dropLast(8)) else { throw damaged }

@@ -52,9 +52,7 @@ extension CommandInterpreter {
 
     /// Names of channels are bounded as keys are: every subscription holds one in memory. They are the same in all databases.
     private func names(_ arguments: Arguments) throws(RequestError) -> [[UInt8]] {
-        var arguments = arguments
-        arguments.database = .first
-        let names = try gateway.parser.keys(arguments)
+        let names = try (1..<arguments.count).map { (index) throws(RequestError) in try gateway.parser.name(arguments, index) }
         guard client.subscriptions.values.reduce(0, { $0 + $1.count }) + names.count <= gateway.limits.subscriptionsMax else {
             throw RequestError("ERR a connection may have \(gateway.limits.subscriptionsMax) subscriptions")
         }

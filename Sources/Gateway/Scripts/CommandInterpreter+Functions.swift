@@ -5,12 +5,18 @@ import Replica
 extension CommandInterpreter {
     /// `FCALL function count key … argument …`
     func callFunction(_ arguments: Arguments) throws(RequestError) -> Action {
-        let call = try Script.Call(function: arguments)
+        let keys = try functionKeys(arguments)
         let request = (0..<arguments.count).map(arguments.copy)
         return .procedure(
             Procedure(
                 requests: [request], database: client.database, replyVersion: UInt8(client.version.rawValue),
-                keys: call.keys.map(client.database.stored), user: client.restrictedName))
+                keys: keys, user: client.restrictedName))
+    }
+
+    /// The keys of `FCALL`, as they are stored.
+    func functionKeys(_ arguments: Arguments) throws(RequestError) -> [[UInt8]] {
+        let count = try Script.Call(function: arguments).keys.count
+        return try (3..<3 + count).map { (index) throws(RequestError) in try gateway.parser.key(arguments, index) }
     }
 
     /// `FUNCTION LOAD [REPLACE] source`

@@ -137,10 +137,11 @@ extension StateMachine {
         guard var hash = try openHash(command.key, in: &rows) else { return .values(command.items.map { _ in nil }) }
         let expiry = Self.timeToLive(command, 0).expiry(at: rows.time)
         var values: [[UInt8]?] = []
+        var reads = SharedReads<[UInt8], [UInt8]>()
         for name in command.items {
             let place = MemberPlace.of(name)
             let value = try rows.element(place, of: hash.header)
-            values.append(value)
+            values.append(value.flatMap { value in reads.value(of: place, byteCount: \.count) { value } })
             guard let value else { continue }
             switch expiry {
             case .at(let time)?: try hash.setExpiry(time, ofFieldAt: place, in: &rows)

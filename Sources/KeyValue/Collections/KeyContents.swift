@@ -19,7 +19,7 @@ package enum KeyContents: Hashable, Sendable {
                 case .hash: numbers.isEmpty ? 0 : items.count / 2
                 case .set, .list, .stream: nil
                 }
-            guard expectedCount == nil || expectedCount == numbers.count else { return nil }
+            guard expectedCount == nil || expectedCount == numbers.count, kind != .hash || items.count.isMultiple(of: 2) else { return nil }
             self = .collection(kind, numbers: numbers.map { $0 ?? 0 }, items: items.map { $0 ?? [] })
         default: return nil
         }

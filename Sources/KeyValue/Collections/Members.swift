@@ -24,9 +24,10 @@ extension StateMachine {
     func memberValues(_ command: CollectionCommand, _ kind: Collection.Kind, _ rows: some ReadableRows) throws -> [[UInt8]?] {
         guard let collection = try rows.collection(of: command.key, kind) else { return command.items.map { _ in nil } }
         let due = try rows.dueFields(of: collection)
+        var reads = SharedReads<[UInt8], [UInt8]>()
         return try command.items.map { member in
             let place = MemberPlace.of(member)
-            return due.contains(place) ? nil : try rows.element(place, of: collection)
+            return due.contains(place) ? nil : try reads.value(of: place, byteCount: \.count) { try rows.element(place, of: collection) }
         }
     }
 
@@ -150,7 +151,10 @@ struct MemberDraw {
     mutating func repeatedly(_ count: Int, from rows: some ReadableRows) throws -> [Element]? {
         guard count <= StateMachine.answerBytesMax / 16 else { return nil }
         var drawn: [Element] = []
-        while drawn.count < count, let element = try next(from: rows) { drawn.append(element) }
+        var reads = SharedReads<[UInt8], Element>()
+        while drawn.count < count, let element = try next(from: rows) {
+            drawn.append(reads.value(of: element.place, byteCount: { $0.place.count + $0.value.count }, read: { element }) ?? element)
+        }
         return drawn
     }
 

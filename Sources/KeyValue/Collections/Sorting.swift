@@ -61,7 +61,15 @@ extension StateMachine {
         let kept = elements[start...].prefix(count < 0 ? .max : Int(clamping: count))
         let patterns = command.items.dropFirst()
         guard !patterns.isEmpty else { return .success(Array(kept)) }
-        return .success(try kept.flatMap { element in try patterns.map { try value(of: $0, for: element, in: Database(of: key), rows) } })
+        var answer = BoundedAnswer()
+        for element in kept {
+            for pattern in patterns {
+                answer.append(optional: try value(of: pattern, for: element, in: Database(of: key), rows))
+                // Each pattern multiplies the result. Release 0.2.0 stores one of any size, and its entries have to do the same here.
+                if answer.isTooLong, command.operation == .sort || rules != .secondLevel { return .failure(.answersTooLarge) }
+            }
+        }
+        return .success(answer.values)
     }
 
     private func elements(of key: [UInt8], isReversed: Bool, _ rows: some ReadableRows) throws -> [[UInt8]] {
@@ -96,7 +104,8 @@ extension StateMachine {
         guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return nil }
         let rest = pattern[(star + 1)...]
         let arrow = rest.indices.first { $0 + 2 < rest.endIndex && rest[$0] == UInt8(ascii: "-") && rest[$0 + 1] == UInt8(ascii: ">") }
-        let key = database.stored([UInt8](pattern[..<star] + element + rest[..<(arrow ?? rest.endIndex)]))
+        let name = [UInt8](pattern[..<star] + element + rest[..<(arrow ?? rest.endIndex)])
+        let key = rules == .secondLevel && database == .first ? name : database.stored(name)
         do {
             guard let arrow else { return try rows.value(of: key) }
             guard let hash = try rows.collection(of: key, .hash) else { return nil }

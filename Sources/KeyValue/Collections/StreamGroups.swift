@@ -268,6 +268,7 @@ extension StateMachine {
             try rows.element(StreamPlace.group(command.item(0)), of: open.header) != nil
         else { return .failed(.noGroup) }
         var claimed: [Outcome] = []
+        var reads = SharedReads<StreamID, Outcome>()
         for id in command.streamIDs(from: 7) {
             let time: UInt64 =
                 switch command.number(5) {
@@ -278,7 +279,9 @@ extension StateMachine {
             let deliveries = command.number(3) == 1 ? UInt64(clamping: command.number(4)) : nil
             let isTaken = try take(id, command, at: time, deliveries, isForced: command.number(2) == 1, &open, &rows)
             guard isTaken == .taken else { continue }
-            claimed.append(command.number(1) == 1 ? .value(id.text) : try entry(id, of: open.header, rows))
+            let found =
+                command.number(1) == 1 ? nil : try reads.value(of: id, byteCount: \.byteCount) { try entry(id, of: open.header, rows) }
+            claimed.append(found ?? .value(id.text))
         }
         try open.finish(in: &rows, slot: slot)
         return .items(claimed)

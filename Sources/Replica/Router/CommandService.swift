@@ -55,7 +55,7 @@ package enum ServiceFailure: Hashable, Sendable {
     case busy(String)
     /// Nothing happened: the disks have no room.
     case diskFull(String)
-    /// The answer to a read is larger than a message between nodes may be.
+    /// Nothing happened: the command, or the answer to a read, is larger than a message between nodes may be.
     case tooLarge(String)
     /// The table is older than a local read allows.
     case stale(String)

@@ -1,0 +1,48 @@
+internal import KeyValue
+internal import Paxos
+
+/// The sizes of what enters a log (docs/protocol.md, "Sizes").
+extension ShardLimits {
+    /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.
+    private func admits(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedBytesMax }
+
+    /// The check of the client's node. Nil if the command is within `encodedBytesMax`.
+    func refusal(of command: Command) -> ServiceFailure? {
+        // The estimate is never far below the byte form, so only large commands are encoded for the check.
+        guard !admits(encodedByteCount: 2 * command.byteCount + 64) else { return nil }
+        let (byteCount, noun): (Int, String)
+        switch command {
+        case .mutation(let mutation):
+            (byteCount, noun) = (SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes.count, "write")
+        case .query(let query): (byteCount, noun) = (query.bytes.count, "read")
+        }
+        guard !admits(encodedByteCount: byteCount) else { return nil }
+        return .tooLarge("an encoded \(noun) of \(byteCount) bytes is over the limit of \(encodedBytesMax): nothing happened, split it")
+    }
+
+    /// The leader's check, which also covers the effects of scripts and the proposals of older nodes. False if a replica could not receive
+    /// or read the entry.
+    func admits(proposal: [UInt8], at level: FeatureLevel) -> Bool {
+        admits(encodedByteCount: proposal.count) && (level >= .third || !SessionCommand.hasLongKey(proposal))
+    }
+
+    /// The commands that remove these expired keys. Without keys there is one, which only says the time.
+    func removals(of keys: [[UInt8]], at time: UInt64) -> [[UInt8]] {
+        // A long first key needs feature level 3. The empty key can precede it, since only what has expired is removed.
+        let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
+        let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys)
+        let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time).bytes
+        guard keys.count > 1, !admits(encodedByteCount: command.count) else { return [command] }
+        return removals(of: Array(keys[..<(keys.count / 2)]), at: time) + removals(of: Array(keys[(keys.count / 2)...]), at: time)
+    }
+}
+
+extension Replica {
+    /// Says in the command how large its answer may be. A node with a table gets the answer from there, so no message has to carry it.
+    func addAnswerLimit(to command: inout [UInt8], for origin: NodeID) {
+        guard status.level >= .third, SessionCommand.needsAnswerLimit(command) else { return }
+        let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
+        let limit = hasTable ? StateMachine.answerBytesMax : limits.remoteAnswerBytesMax
+        SessionCommand.add(answerBytesMax: UInt32(clamping: limit), to: &command)
+    }
+}

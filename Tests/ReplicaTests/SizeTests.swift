@@ -1,0 +1,130 @@
+import KeyValue
+import Paxos
+import Replica
+import Testing
+
+/// Commands and answers that are too large for a message.
+@Suite struct SizeTests {
+    private let key: [UInt8] = Array("jobs".utf8)
+    private let remoteSession: SessionID = SessionID(node: 2, random: 5)
+
+    private func makeShard(supportedLevel: FeatureLevel = .newest) throws -> LoneShard {
+        var limits = ShardLimits()
+        limits.encodedBytesMax = 1000
+        limits.remoteAnswerBytesMax = 500
+        let shard = try LoneShard(limits: limits, supportedLevel: supportedLevel)
+        shard.run()
+        return shard
+    }
+
+    private func bytes(_ count: Int, _ byte: UInt8 = 7) -> [UInt8] { Array(repeating: byte, count: count) }
+
+    private func set(_ key: [UInt8], _ value: [UInt8]) -> Mutation {
+        .set(key: key, value: value, condition: .always, returnsPrevious: false)
+    }
+
+    private func read(_ query: Query, from shard: LoneShard) -> ServiceReply? {
+        var reply: ServiceReply?
+        shard.server.execute(.query(query), isLocal: false) { reply = $0 }
+        shard.run()
+        return reply
+    }
+
+    /// Proposes as a node without a replica does, and returns the leader's last message.
+    private func propose(_ mutation: Mutation, sequence: UInt64, to shard: LoneShard) -> ServiceMessage? {
+        let command = SessionCommand(session: remoteSession, sequence: sequence, answeredBelow: sequence, mutation: mutation)
+        shard.hear(.propose(session: remoteSession, sequence: sequence, previous: 0, command: command.bytes), from: 2)
+        return shard.sent.last?.message
+    }
+
+    @Test func aWriteThatNoMessageCouldCarryIsRefusedAndTheShardGoesOn() throws {
+        let shard = try makeShard()
+        let entry = CollectionCommand(.streamAdd, [key], numbers: Array(repeating: 0, count: 9), items: [[1], [2]])
+        let library = FunctionLibrary(name: key, source: bytes(1000), functions: [])
+        let mutations: [Mutation] = [
+            .transaction(Transaction(conditions: [], commands: Array(repeating: .mutation(.collection(entry)), count: 12))),
+            .changeLibraries(.load([library], .append)), .procedure(Procedure(requests: [[bytes(1000)]], keys: [key])),
+        ]
+        for mutation in mutations {
+            guard case .failed(.tooLarge(let text))? = shard.ask(mutation) else {
+                Issue.record("no refusal of \(mutation)")
+                continue
+            }
+            #expect(text.hasSuffix("bytes is over the limit of 1000: nothing happened, split it"))
+        }
+        #expect(shard.ask(.increment(key: key, by: 1)) == .outcome(.integer(1)))
+    }
+
+    @Test func theLimitIsOnTheEncodedBytes() throws {
+        let shard = try makeShard()
+        // The header has 36 bytes, the flags 1, and the value's length 2.
+        let fitting = 1000 - 39 - key.count
+        #expect(shard.ask(set(key, bytes(fitting))) == .outcome(.set(isApplied: true, previous: nil)))
+        let text = "an encoded write of 1001 bytes is over the limit of 1000: nothing happened, split it"
+        #expect(shard.ask(set(key, bytes(fitting + 1))) == .failed(.tooLarge(text)))
+    }
+
+    @Test func theLeaderRefusesWhatAnotherNodeDidNotCheck() throws {
+        let shard = try makeShard()
+        _ = propose(.openSession(timeToLive: .max), sequence: 1, to: shard)
+        #expect(propose(set(key, bytes(1000)), sequence: 2, to: shard) == .refused(session: remoteSession, sequence: 2, .busy))
+        #expect(read(.get(key: key), from: shard) == .outcome(.value(nil)))
+    }
+
+    @Test(arguments: [CollectionCommand.Operation.listPop, .setPop, .sortedPop, .hashTake])
+    func aPopWhoseAnswerCannotComeBackTakesNothing(operation: CollectionCommand.Operation) throws {
+        let shard = try makeShard()
+        let members = (1...3).map { bytes(200, $0) }
+        let names: [[UInt8]] = [[1], [2], [3]]
+        let (fill, kind): (CollectionCommand, Collection.Kind) =
+            switch operation {
+            case .listPop: (CollectionCommand(.listPush, [key], items: members), .list)
+            case .setPop: (CollectionCommand(.setAdd, [key], items: members), .set)
+            case .sortedPop: (CollectionCommand(.sortedAdd, [key], items: members), .sortedSet)
+            default: (CollectionCommand(.hashSet, [key], items: zip(names, members).flatMap { [$0, $1] }), .hash)
+            }
+        func pop(_ count: Int) -> Mutation {
+            .collection(CollectionCommand(operation, [key], numbers: [0, Int64(count)], items: Array(names.prefix(count))))
+        }
+        let count = Query.collection(CollectionCommand(.count, [key], numbers: [Int64(kind.rawValue)]))
+        let refusal = Outcome.failed(.answersTooLarge)
+        _ = shard.ask(.collection(fill))
+        _ = propose(.openSession(timeToLive: .max), sequence: 1, to: shard)
+        #expect(propose(pop(3), sequence: 2, to: shard) == .outcome(session: remoteSession, sequence: 2, refusal))
+        let transaction = Transaction(conditions: [], commands: [.mutation(pop(3))])
+        #expect(propose(.transaction(transaction), sequence: 3, to: shard) == .outcome(session: remoteSession, sequence: 3, refusal))
+        #expect(read(count, from: shard) == .outcome(.integer(3)))
+        _ = propose(pop(2), sequence: 4, to: shard)
+        #expect(read(count, from: shard) == .outcome(.integer(1)))
+        _ = shard.ask(.collection(fill))
+        _ = shard.ask(pop(3))
+        #expect(read(count, from: shard) == .outcome(.integer(kind == .list ? 1 : 0)), "the node's own table answers, and no message")
+    }
+
+    @Test func theLongestKeyWorksInEveryDatabase() throws {
+        let long = try #require(Database(15)).stored(bytes(SessionCommand.keyBytesMax))
+        let shard = try LoneShard()
+        #expect(shard.ask(set(long, [1])) == .outcome(.set(isApplied: true, previous: nil)))
+        #expect(shard.ask(.getAndDelete(key: long)) == .outcome(.value([1])))
+    }
+
+    @Test func besideAnOlderReplicaSuchAKeyIsRefused() throws {
+        let long = try #require(Database(15)).stored(bytes(SessionCommand.keyBytesMax))
+        let shard = try LoneShard(supportedLevel: .replicatedSettings)
+        let text = "this command can be used once every node runs decree 0.3.0 or newer: decree status says which do not"
+        #expect(shard.ask(set(long, [1])) == .failed(.unavailable(text)))
+    }
+
+    @Test func expiredKeysAreRemovedInEntriesThatAnOlderReplicaTakes() throws {
+        var limits = ShardLimits()
+        limits.encodedBytesMax = 100_000
+        let shard = try LoneShard(limits: limits, supportedLevel: .replicatedSettings)
+        shard.run()
+        let keys = (1...3).map { bytes(SessionCommand.keyBytesMax + 6, $0) }
+        let earlier = shard.commands.count
+        shard.tell(.expiry(TableExpiry(time: 0, next: nil, expired: keys)))
+        let entries = shard.commands.dropFirst(earlier)
+        #expect(entries.allSatisfy { $0.count <= 100_000 && SessionCommand.isReadable($0, atLevel: 2) })
+        #expect(try entries.flatMap { Command.mutation(try SessionCommand(bytes: $0).mutation).keys.all }.filter { !$0.isEmpty } == keys)
+    }
+}
