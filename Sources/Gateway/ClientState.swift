@@ -52,6 +52,8 @@ final class ClientState {
     var transaction: QueuedTransaction?
     /// What `WATCH` has found.
     private(set) var watched: [WatchedKey] = []
+    /// Includes the keys of a `WATCH` that has no answer yet.
+    var watchedByteCount: Int = 0
     /// Counts how often the client has stopped watching. What `WATCH` finds later does not count any more.
     private(set) var watchNumber = 0
 
@@ -74,6 +76,7 @@ final class ClientState {
 
     func unwatch() {
         watched = []
+        watchedByteCount = 0
         watchNumber += 1
     }
 

@@ -18,7 +18,14 @@ extension CommandInterpreter {
 
     func watch(_ arguments: Arguments) throws(RequestError) -> Action {
         guard client.transaction == nil else { throw RequestError("ERR WATCH inside MULTI is not allowed") }
-        return .watch(try gateway.parser.keys(arguments))
+        let keys = try gateway.parser.keys(arguments)
+        // No entry could hold more keys, each with its slot.
+        let (byteCount, bound) = (keys.reduce(client.watchedByteCount) { $0 + $1.count + 8 }, 2 * gateway.limits.commandBytesMax)
+        guard byteCount <= bound else {
+            throw RequestError("ERR watched keys of \(byteCount) bytes are over the limit of \(bound): watch fewer keys")
+        }
+        client.watchedByteCount = byteCount
+        return .watch(keys)
     }
 
     func unwatch() -> Action {

@@ -57,6 +57,17 @@ import Testing
         #expect(try TestClient(beside: client).ask("CLIENT", "LIST").contains(" multi=5 "), "an aborted transaction keeps nothing more")
     }
 
+    @Test func aClientWatchesNoMoreThanAnEntryHolds() throws {
+        var limits = GatewayLimits()
+        limits.commandBytesMax = 1000
+        let client = try TestClient(limits: limits)
+        let key = String(repeating: "k", count: 692)
+        for _ in 0..<2 { #expect(try client.ask("WATCH", key) == "+OK\r\n") }
+        #expect(try client.ask("WATCH", key) == "-ERR watched keys of 2100 bytes are over the limit of 2000: watch fewer keys\r\n")
+        _ = try client.ask("UNWATCH")
+        #expect(try client.ask("WATCH", key) == "+OK\r\n")
+    }
+
     @Test func aFieldsExpiryBeyondEveryTimeIsABadDump() throws {
         let client = try TestClient()
         let latest: [UInt8] = Array(repeating: 0xFF, count: 7) + [0x7F]
@@ -78,12 +89,18 @@ import Testing
     @Test(arguments: [
         ("local t = {string.rep('x', 100000)} t[2] = t t[3] = t return t", "MiB of memory"),
         ("local s, t = string.rep('x', 1000000), {} for i = 1, 7000 do t[i] = s end return redis.pcall('DEL', unpack(t))", "longer than"),
+        ("local s = string.rep('x', 1000000) for i = 1, 70 do redis.pcall('SET', 'a', s) end", "MiB of memory"),
+        ("local s = string.rep('x', 1000000) for i = 1, 70 do redis.pcall('PUBLISH', 'c', s) end", "MiB of memory"),
+        (
+            "redis.call('SET', 'a', string.rep('x', 1000000)) local t = {} for i = 1, 7000 do t[i] = 'a' end redis.pcall('MGET', unpack(t))",
+            "MiB of memory"
+        ),
         ("return string.find(string.rep('a', 500000), string.rep('a?', 500000))", "pattern too complex"),
         ("return string.rep('a', 500000):gsub(string.rep('a-', 500000), '')", "pattern too complex"),
         ("local s = string.rep('a?', 500000) return s:find(s, 1, true)", ":1\r\n"),
         ("return #string.match(string.rep('a', 5000), string.rep('a?', 5000))", ":5000\r\n"),
     ])
     func aShortScriptCannotTakeAllMemoryOrStack(script: String, expected: String) throws {
-        #expect(try ScriptShard().evaluate(script).reply.contains(expected))
+        #expect(try ScriptShard(requestTimeout: 600_000).evaluate(script).reply.contains(expected))
     }
 }

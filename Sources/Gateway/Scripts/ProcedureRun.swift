@@ -20,6 +20,8 @@ final class ProcedureRun {
     private var rows: StagedRows<FoundRows>
     private var mutations: [Mutation] = []
     private var publications: [Publication] = []
+    /// The approximate size of `mutations` and `publications`.
+    private var effectByteCount: Int = 0
     private var deletesAll = false
     private var isUnavailable = false
 
@@ -62,6 +64,7 @@ final class ProcedureRun {
             database = procedure.database
             reply.writeBytes(CopiedArguments(request, in: database).with { carryOut($0, version: version) })
             if isUnavailable { return nil }
+            try? checkMemory(reply.readableBytes)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
         let transaction = Transaction(
@@ -144,6 +147,7 @@ final class ProcedureRun {
     private func outcome(of mutation: Mutation) throws(RequestError) -> Outcome {
         let mutation = mutation.withInstants(at: time)
         try check(.mutation(mutation))
+        try checkMemory(effectByteCount + Command.mutation(mutation).byteCount)
         var staged = mutation
         if case .deleteDatabase(let database) = mutation {
             // The rows that are staged here do not know which others there are.
@@ -154,7 +158,10 @@ final class ProcedureRun {
         }
         let outcome = try reading { try stateMachine.perform(staged, slot: 0, on: &rows) }
         if staged == .deleteAll { deletesAll = true }
-        if case .failed = outcome {} else { mutations.append(mutation) }
+        if case .failed = outcome { return outcome }
+        mutations.append(mutation)
+        effectByteCount += Command.mutation(mutation).byteCount
+        try checkMemory(outcome.byteCount)
         return outcome
     }
 
@@ -164,7 +171,17 @@ final class ProcedureRun {
             query = .collection(CollectionCommand(.sort, sort.keys, numbers: sort.numbers + [1], items: sort.items))
         }
         try check(.query(query))
-        return try reading { try stateMachine.answer(query, from: rows, at: time) }
+        let outcome = try reading { try stateMachine.answer(query, from: rows, at: time) }
+        try checkMemory(outcome.byteCount)
+        return outcome
+    }
+
+    /// Ends the procedure before it holds too many bytes outside of Lua, whose own limit does not count them.
+    private func checkMemory(_ byteCount: Int) throws(RequestError) {
+        guard byteCount > engine.memoryMax else { return }
+        let reason = "the script needs more than \(engine.memoryMax >> 20) MiB of memory"
+        stopReason = reason
+        throw RequestError("ERR \(reason)")
     }
 
     /// For commands that consist of several: a failure ends them.
@@ -190,6 +207,8 @@ final class ProcedureRun {
             database = selected
             return .ok
         case .publish(let isSharded):
+            effectByteCount += arguments[1].count + arguments[2].count
+            try checkMemory(effectByteCount)
             publications.append(Publication(channel: arguments.copy(1), payload: arguments.copy(2), isSharded: isSharded))
             // Who gets it is known only once the log has the script's effects.
             return .integer(0)
