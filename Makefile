@@ -13,7 +13,7 @@ DESTDIR ?=
 SOCKETS = 'TransportTests|GatewayTests'
 # The commit of the last release: docs/upgrading.md.
 RELEASED ?= ef82275
-# For `make simulate`.
+# For `make simulate` and `make fuzz`.
 MINUTES ?= 10
 # For `make explore`.
 SCENARIOS ?= --all
@@ -27,7 +27,7 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Counts
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test test-upgrade simulate explore mutants verify fix bench bench-recovery bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test test-upgrade simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -64,6 +64,9 @@ test-upgrade: dependencies ## upgrade a real cluster from the last release, node
 simulate: dependencies ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
 	$(SWIFT) build $(RELEASE) --product decree-simulate $(LAYERS)
 	.build/release/decree-simulate --minutes $(MINUTES)
+
+fuzz: dependencies ## feed the parsers random and changed input from fresh seeds (options: MINUTES=60)
+	DECREE_FUZZ_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --no-parallel --filter FuzzTests
 
 explore: dependencies ## try everything that can happen to small groups, in every order (options: SCENARIOS="lease handover")
 	$(SWIFT) build $(RELEASE) --product decree-explore $(LAYERS)

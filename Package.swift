@@ -98,6 +98,7 @@ let package = Package(
         library("Bench", ["Randomness", "Processes", "CEpoll", collections, histogram]),
         .executableTarget(name: "decree", dependencies: ["Node", "Bench", arguments], swiftSettings: strict),
         library("Linearizability"),
+        library("Fuzzing", ["Randomness"]),
         library("FaultVFS", ["Randomness", "CSQLite"]),
         library(
             "Simulator",
@@ -115,7 +116,7 @@ let package = Package(
         tests("Paxos", ["Randomness", "Hashing", "Paxos"]),
         tests("KeyValue", ["Randomness", "KeyValue"]),
         tests("Sharding", ["Sharding", "Paxos"]),
-        tests("Wire", ["Randomness", "Wire", "Paxos", "KeyValue", "Sharding", nioCore]),
+        tests("Wire", ["Randomness", "Fuzzing", "Wire", "Paxos", "KeyValue", "Sharding", nioCore]),
         tests("Replica", ["Replica", "Paxos", "KeyValue", "Sharding", "Linearizability", "Simulator"]),
         tests("Storage", ["Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "KeyValue"]),
         tests("Sockets", ["Sockets", "Sharding", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
@@ -124,7 +125,7 @@ let package = Package(
         tests(
             "Gateway",
             [
-                "Randomness", "Measurements", "Gateway", "Loops", "Replica", "KeyValue", "Paxos", "Sharding", nioCore, nioPosix,
+                "Randomness", "Fuzzing", "Measurements", "Gateway", "Loops", "Replica", "KeyValue", "Paxos", "Sharding", nioCore, nioPosix,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         tests("Node", ["Node", "Hashing", "Sharding", "Paxos"]),

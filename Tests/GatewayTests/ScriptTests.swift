@@ -26,7 +26,10 @@ private final class RowsInMemory: ProcedureRows {
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
         switch query {
         case .databaseSizes: completion(.integers([Int64(table.count)] + Array(repeating: 0, count: Database.count - 1)))
-        case .scan: completion(.page(next: 0, keys: table.keys.sorted { $0.lexicographicallyPrecedes($1) }))
+        case .scan(_, _, let pattern, _, _):
+            let keys = table.keys.filter { key in pattern.map { Glob($0).matches(key) } ?? true }
+            completion(.page(next: 0, keys: keys.sorted { $0.lexicographicallyPrecedes($1) }))
+        case .randomKey: completion(.value(Array("a".utf8)))
         case .libraries:
             let functions = ["Double", "Change"].map {
                 FunctionLibrary.Function(name: Array($0.utf8), isReadOnly: $0 == "Double", description: nil)

@@ -1,0 +1,153 @@
+import Fuzzing
+import Gateway
+import KeyValue
+import Loops
+import NIOCore
+import NIOEmbedded
+import Replica
+import Sharding
+
+/// A gateway over a table in memory. Commands and outcomes take their byte forms, as between two nodes.
+final class FuzzedNode {
+    let service: EncodingService = EncodingService()
+    private let eventLoop: EmbeddedEventLoop = EmbeddedEventLoop()
+    private let gateway: Gateway
+    private var channel: EmbeddedChannel?
+
+    init() {
+        var settings = ClusterSettings()
+        settings.valueBytesMax = EncodingService.valueBytesMax
+        let loops = LoopSet([eventLoop])
+        gateway = Gateway(
+            loop: Loop(0, of: loops), shared: SharedGateway(loops: loops, settings: settings, limits: GatewayLimits()), service: service,
+            address: Address(host: "127.0.0.1", port: 7001), version: "0", wallClockMicroseconds: { 1_000_000 },
+            random: { 0x9E37_79B9_7F4A_7C15 })
+    }
+
+    /// Ends the connection. The next request makes a new one.
+    func disconnect() {
+        channel?.close(promise: nil)
+        channel = nil
+        eventLoop.run()
+    }
+
+    /// Returns what the gateway has answered, after a check that it is valid RESP.
+    @discardableResult func send(_ bytes: [UInt8], _ fuzzer: inout Fuzzer) throws -> [UInt8] {
+        fuzzer.willTry(bytes)
+        if channel?.isActive != true {
+            channel = EmbeddedChannel(handler: ClientHandler(gateway: gateway), loop: eventLoop)
+            channel?.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 50_000), promise: nil)
+            eventLoop.run()
+        }
+        try channel?.writeInbound(ByteBuffer(bytes: bytes))
+        eventLoop.run()
+        var reply: [UInt8] = []
+        while let buffer = try channel?.readOutbound(as: ByteBuffer.self) { reply += buffer.readableBytesView }
+        try fuzzer.require(service.violation == nil, service.violation ?? "")
+        try fuzzer.require(service.changeOutcome != nil || isRESP(reply), "the reply is RESP: \(String(decoding: reply, as: UTF8.self))")
+        return reply
+    }
+
+    func fill(_ fuzzer: inout Fuzzer) throws {
+        for words in CommandGrammar.setup { try send(request(words), &fuzzer) }
+    }
+}
+
+/// Whether the bytes are any number of whole replies.
+func isRESP(_ bytes: [UInt8]) -> Bool {
+    var (rest, missing) = (bytes[...], 0)
+    while let type = rest.first {
+        guard let end = rest.firstIndex(of: UInt8(ascii: "\n")), end - rest.startIndex >= 2, rest[end - 1] == UInt8(ascii: "\r") else {
+            return false
+        }
+        let count = Int(String(decoding: rest[(rest.startIndex + 1)..<(end - 1)], as: UTF8.self))
+        rest = rest[(end + 1)...]
+        missing = max(0, missing - 1)
+        switch (Character(UnicodeScalar(type)), count) {
+        case ("$", .some(-1)), ("*", .some(-1)), ("+", _), ("-", _), (":", _?), (",", _), ("_", nil), ("#", nil), ("(", _): break
+        case ("$", let count?), ("=", let count?):
+            guard count >= 0, rest.dropFirst(count).starts(with: "\r\n".utf8) else { return false }
+            rest = rest.dropFirst(count + 2)
+        case ("*", let count?), ("~", let count?), (">", let count?): missing += count
+        case ("%", let count?): missing += 2 * count
+        default: return false
+        }
+    }
+    return missing == 0
+}
+
+final class EncodingService: CommandService {
+    static let valueBytesMax: Int = 4096
+    private static let session: SessionID = SessionID(node: 1, random: 1)
+
+    private(set) var table: ReferenceTable = ReferenceTable(machine: StateMachine(valueBytesMax: valueBytesMax))
+    /// The byte forms of everything that the gateway has asked for.
+    private(set) var entries: [[UInt8]] = []
+    private(set) var queries: [[UInt8]] = []
+    private(set) var violation: String?
+    /// Plays a peer that sends other outcomes.
+    var changeOutcome: ((Outcome) -> Outcome)?
+    private var hasGrantedTurn: Bool = false
+
+    let shardCount: Int = 1
+    let replicasOfEachWrite: Int = 1
+
+    init() { _ = reply(to: .mutation(.openSession(timeToLive: .max))) }
+
+    /// The next command of the session. Every other one is an entry of release 0.2.0, without a limit for its answer.
+    func entry(for mutation: Mutation) -> [UInt8] {
+        let slot = table.appliedUpTo + 1
+        var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
+        if slot.isMultiple(of: 2), SessionCommand.needsAnswerLimit(bytes) { SessionCommand.add(answerBytesMax: 600, to: &bytes) }
+        return bytes
+    }
+
+    func reply(to command: Command) -> ServiceReply {
+        do {
+            let outcome: Outcome
+            switch command {
+            case .query(let query):
+                queries.append(query.bytes)
+                if try Query(bytes: query.bytes) != query { violation = "a query is decoded as it was encoded" }
+                outcome = try table.answer(query)
+            case .mutation(let mutation):
+                let bytes = entry(for: mutation)
+                entries.append(bytes)
+                if try SessionCommand(bytes: bytes).mutation != mutation { violation = "a mutation is decoded as it was encoded" }
+                if bytes.count > 2 * command.byteCount + 64 { violation = "the estimate of a command's size is at least half of it" }
+                outcome = try table.apply(bytes: bytes, slot: table.appliedUpTo + 1, stamp: 0)
+            }
+            if try Outcome(bytes: outcome.bytes) != outcome { violation = "an outcome is decoded as it was encoded" }
+            if outcome.bytes.count > outcome.byteCount { violation = "an outcome is no longer than its estimate" }
+            return .outcome(changeOutcome?(outcome) ?? outcome)
+        } catch {
+            violation = "what was accepted can be decoded and applied: \(error)"
+            return .failed(.unavailable("no outcome"))
+        }
+    }
+
+    func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
+        switch request {
+        case .command(.query(.collection(let turn))) where turn.operation == .awaitTurn:
+            // A blocked client gets one attempt, and then an error.
+            _ = reply(to: .query(.collection(turn)))
+            hasGrantedTurn.toggle()
+            completion(hasGrantedTurn ? .outcome(.integer(1)) : .failed(.unavailable("no element")))
+        case .command(.mutation(.procedure)): completion(.failed(.unavailable("no scripts")))
+        case .command(let command): completion(reply(to: command))
+        case .localQuery(let query): completion(reply(to: .query(query)))
+        case .scan(let cursor, let count, let pattern, _, let kind, let database):
+            completion(reply(to: .query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database))))
+        case .count: completion(reply(to: .query(.count)))
+        case .databaseSizes: completion(reply(to: .query(.databaseSizes)))
+        case .randomKey(_, let database): completion(reply(to: .query(.randomKey(seed: table.appliedUpTo, in: database))))
+        }
+        return 0
+    }
+
+    func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) { completion(.done) }
+    func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
+    func reportChanges(_ isWanted: Bool) {}
+    func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
+}

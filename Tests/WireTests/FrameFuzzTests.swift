@@ -1,0 +1,54 @@
+import Fuzzing
+import NIOCore
+import Paxos
+import Testing
+import Wire
+
+@Suite struct FrameFuzzTests {
+    /// Changed sections get a valid checksum, or the decoders would never see them.
+    @Test func fuzzFrames() throws {
+        try Fuzzer.run(.frames, rounds: 4) { fuzzer in
+            let version = UInt8(fuzzer.number(Int(WireVersion.first)...Int(WireVersion.newest)))
+            let sender = FrameCodec(cluster: cluster(), node: one, newestVersion: version)
+            let receiver = FrameCodec(cluster: cluster(), node: two)
+            try sender.heard(receiver.hello, from: two)
+            var maker = MessageMaker(seed: UInt64(fuzzer.number(0...1 << 40)), version: version)
+            for section in maker.sections() {
+                let valid = Array(sender.frame(of: [section]).readableBytesView)
+                for _ in 0..<10 {
+                    var frame = ByteBuffer()
+                    if fuzzer.isTrue(oneIn: 10) {
+                        frame.writeBytes(fuzzer.mutated(valid))
+                    } else {
+                        let open = sender.openFrame(to: two, in: &frame)
+                        frame.writeBytes(Self.mutatedSection(Array(valid.dropFirst(FrameHeader.byteCount(of: version))), &fuzzer))
+                        sender.closeFrame(open, in: &frame)
+                    }
+                    fuzzer.willTry(Array(frame.readableBytesView))
+                    guard let sections = try? receiver.sections(in: frame) else { continue }
+                    try fuzzer.require(try receiver.sections(in: sender.frame(of: sections)) == sections, "what is read can be written")
+                }
+            }
+        }
+    }
+
+    /// The length fits the changed body. Sometimes the kind is another one.
+    private static func mutatedSection(_ section: [UInt8], _ fuzzer: inout Fuzzer) -> [UInt8] {
+        let body = fuzzer.mutated(Array(section.dropFirst(Section.headerByteCount)))
+        let kind = fuzzer.isTrue(oneIn: 10) ? UInt8(fuzzer.number(0...110)) : section[0]
+        let length = withUnsafeBytes(of: UInt32(body.count).littleEndian) { Array($0) }
+        return [kind] + Array(section[1..<5]) + length + body
+    }
+
+    @Test func aLeaseThatWouldOverflowItsGrantIsRefused() {
+        var maker = MessageMaker(seed: 1)
+        let heartbeat = Heartbeat(
+            ballot: maker.ballot(), ballotFirst: .none, chosenUpTo: .none, sentAt: .zero, lease: TimeSpan(nanoseconds: 1 << 60),
+            lastAcknowledged: maker.acknowledgement(), answeredProbe: nil)
+        let envelope = Envelope(from: maker.identity(one), to: maker.identity(two), configuration: 1, message: .heartbeat(heartbeat))
+        let frame = FrameCodec(cluster: cluster(), node: one).frame(of: [.envelope(envelope, ShardID(rawValue: 1))])
+        #expect(throws: WireError.malformed("a lease of \(1 << 60) ns")) {
+            try FrameCodec(cluster: cluster(), node: two).sections(in: frame)
+        }
+    }
+}
