@@ -219,7 +219,7 @@ package final class KeySender {
             guard case .integers(let numbers) = outcome, numbers.count == 2, let number = numbers[0], let code = numbers[1],
                 let reached = KeyTransfer.Stage(rawValue: UInt8(clamping: code))
             else { return beginAgainLater() }
-            (attempt, stage) = (UInt64(number), reached)
+            (attempt, stage) = (UInt64(clamping: number), reached)
             switch reached {
             case .copying, .handingOver: prepare()
             case .handedOver: removeRows(after: 0)
@@ -314,7 +314,7 @@ package final class KeySender {
         forget()
         write(.remove(receiver: receiver.id.rawValue, after: id)) { [self] outcome in
             guard case .integer(let next) = outcome else { return beginAgainLater() }
-            guard next == 0 else { return removeRows(after: UInt64(next)) }
+            guard next == 0 else { return removeRows(after: UInt64(clamping: next)) }
             stage = .finished
             stop()
         }
