@@ -41,7 +41,7 @@ extension CollectionCommand {
     fileprivate var mayAnswerManyElements: Bool {
         switch operation {
         case .listPop, .sortedPop, .setPop: number(1) > 1
-        case .hashTake, .hashGetAndExpire, .groupRead, .groupClaim, .groupClaimNext: true
+        case .hashTake, .hashGetAndExpire, .groupRead, .groupReadAgain, .groupClaim, .groupClaimNext: true
         default: false
         }
     }

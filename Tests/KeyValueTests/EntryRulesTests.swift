@@ -48,6 +48,9 @@ import Testing
         var older = shard
         #expect(try apply(read, limit: 1000, to: &shard) == apply(read, limit: nil, to: &older))
         #expect(shard.table.rows == older.table.rows && shard.table.rows.allElements.map(\.element) != before)
+        let again = Mutation.collection(CollectionCommand(.groupReadAgain, [list], numbers: [-1, 0, 0, 0], items: [group, consumer]))
+        #expect(try apply(again, limit: 300, to: &shard) == .failed(.answersTooLarge))
+        #expect(shard.table.rows.allElements.map(\.element) == older.table.rows.allElements.map(\.element))
     }
 
     /// A replica of release 0.2.0 reads the other database's key, and an entry without a limit has to give the same rows everywhere.

@@ -34,6 +34,7 @@ package enum Redelivery {
     /// Spares most commands the decoding. The offsets are those of `SessionCommand+Bytes.swift`.
     private static func mayReadGroup(_ bytes: [UInt8]) -> Bool {
         guard bytes.count > 3 else { return false }
+        guard !SessionCommand.hasLongKey(bytes) else { return true }
         let rest = bytes.dropFirst(36 + (Int(bytes[2]) << 8 | Int(bytes[3])))
         let operation = CollectionCommand.Operation.groupRead.rawValue
         return switch Mutation.Kind(rawValue: bytes[1]) {
