@@ -138,9 +138,17 @@ static int redisIgnore(lua_State *lua) {
     return 0;
 }
 
-/// Everybody may do everything.
+/// `redis.acl_check_cmd(command, argument, …)`
 static int redisMay(lua_State *lua) {
-    lua_pushboolean(lua, 1);
+    ScriptMachine *machine = machineOf(lua);
+    int count = lua_gettop(lua);
+    if (count == 0) return fail(lua, "ERR Please specify at least one argument for this redis lib call");
+    ScriptBytes *arguments = takeArguments(lua, count);
+    if (!arguments) return fail(lua, "ERR Lua redis lib command arguments must be strings or integers");
+    int answer = machine->host.mayCall(machine->host.owner, arguments, (size_t)count);
+    if (answer == -1) return fail(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
+    if (answer == -2) return fail(lua, "ERR Wrong number of args for redis.acl_check_cmd()");
+    lua_pushboolean(lua, answer);
     return 1;
 }
 

@@ -30,8 +30,9 @@ public struct DecreeTransaction: Sendable {
         guard case .transaction(let outcomes?) = try await store.execute(.query(.transaction(both))), outcomes.count == 2,
             case .integers(let slots) = outcomes[0], case .value(let value) = outcomes[1], let slot = slots.first.flatMap({ $0 })
         else { throw DecreeStore.unexpected }
-        // If the key is read twice, the first slot counts: the transaction then fails if the two values differ.
-        if read[key] == nil { read[key] = WatchedKey(key: bytes, modifiedSlot: UInt64(bitPattern: slot)) }
+        // If two reads of the key differ, the transaction has to fail, also if the key is absent again by then.
+        let isSame = read[key]?.isUnchanged(UInt64(bitPattern: slot)) ?? true
+        read[key] = WatchedKey(key: bytes, modifiedSlot: isSame ? UInt64(bitPattern: slot) : .max)
         return value
     }
 

@@ -53,7 +53,8 @@ extension ClientHandler {
         // In RESP2 a message must not come before the reply to an earlier command.
         case .subscription(let change, let kind): answer(after: .alone, action, client) { gateway.change(change, kind, of: client) }
         case .watch(let keys):
-            guard let sequence = begin(action, .query, .ok, client) else { return }
+            // A read behind it must not come before the moment from which the keys are watched.
+            guard let sequence = begin(action, .alone, .ok, client) else { return }
             let number = client.watchNumber
             gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [self] reply in
                 completed(sequence, watched(keys, reply, client, number: number), isQuery: true)
@@ -66,6 +67,7 @@ extension ClientHandler {
             guard let sequence = begin(action, .query, .value, client) else { return }
             loadScript(source, sequence)
         case .loadLibrary(let source, let replaces):
+            // It is compiled first, so a write behind it would overtake it.
             guard let sequence = begin(action, .alone, .value, client) else { return }
             loadLibrary(source, replaces: replaces, sequence)
         case .administration(let request):
@@ -128,11 +130,13 @@ extension ClientHandler {
         return .outcome(.done)
     }
 
-    /// Waits for earlier queries, since `WATCH` is one of them.
+    /// A transaction that only reads travels as a query, and has to keep its order with the writes around it like one.
     private func execute(_ queued: QueuedTransaction, _ action: Action, _ client: ClientState) {
-        guard let interpreter, let sequence = begin(action, queued.hasScripts ? .procedure : .mutation, .transaction, client) else {
-            return
-        }
+        guard let interpreter else { return }
+        let parts = queued.hasScripts ? [] : queued.requests.map(interpreter.part)
+        let writes = parts.contains { if case .command(.mutation, _) = $0 { true } else { false } }
+        let kind: ClientFlow.Kind = queued.hasScripts ? .procedure : writes ? .mutation : .alone
+        guard let sequence = begin(action, kind, .transaction, client) else { return }
         let watched = client.watched
         client.unwatch()
         if queued.hasScripts {
@@ -141,9 +145,8 @@ extension ClientHandler {
                 Procedure(
                     watched: watched, requests: queued.requests.map(\.all), database: client.database, isTransaction: true,
                     replyVersion: version,
-                    keys: queued.key.map { [$0] } ?? [], user: client.restrictedName), sequence)
+                    keys: (queued.key.map { [$0] } ?? []) + watched.map(\.key), user: client.restrictedName), sequence)
         }
-        let parts = queued.requests.map(interpreter.part)
         let commands = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let transaction = Transaction(conditions: watched, commands: commands)
         guard !commands.isEmpty || !watched.isEmpty else {
@@ -202,7 +205,10 @@ extension ClientHandler {
     private func loadScript(_ source: [UInt8], _ sequence: Int) {
         guard let engine = gateway.scriptEngine else { return completed(sequence, .error("ERR this node runs no scripts")) }
         let hash = SHA1.hexadecimal(source)
+        // The next request may name the script by its hash, which is looked up as soon as the request is taken.
+        isGathering = true
         engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] error in
+            isGathering = false
             if error == nil { gateway.remember(source) }
             completed(sequence, error.map { .written($0) } ?? .bulk(hash))
         }

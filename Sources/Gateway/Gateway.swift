@@ -36,6 +36,8 @@ package final class Gateway: LoopMember {
     let scriptEngine: ScriptEngine?
     /// The other nodes that this one has streams with.
     var connectedNodes: Set<NodeID> = []
+    /// The hashes of the scripts that other nodes have yet to be sent.
+    var unsharedScripts: ArraySlice<[UInt8]> = []
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
     /// Called after a connection has closed. Nil until the gateway stops.

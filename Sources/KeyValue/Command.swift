@@ -40,7 +40,7 @@ package enum Query: Hashable, Sendable {
     /// In milliseconds: how long the key will live, or with `isInstant` the time at which it expires. -1 if it does not expire, and -2 if it
     /// does not exist.
     case timeToLive(key: [UInt8], isInstant: Bool)
-    /// For each key the slot of the command that wrote it last; 0 if it does not exist.
+    /// For each key the slot of the command that wrote it last. If it does not exist, its version in `AbsentKeys`, or 0.
     case modifiedSlots(keys: [[UInt8]])
     /// A transaction that only reads.
     case transaction(Transaction)
@@ -55,6 +55,12 @@ package enum Query: Hashable, Sendable {
     case transfers
     /// Places and values of elements, in turn.
     case elements(of: UInt64, ElementRange, limit: Int)
+    /// Only as the first command of a script's effects. It answers nothing.
+    case premises(Premises)
+    /// The largest id of a row, and the number of rows. One of them changes whenever a key comes or goes.
+    case keySet
+    /// The shard's `AbsentKeys`, in their byte form.
+    case absentKeys
 
     package enum SubsequenceAnswer: Hashable, Sendable {
         case text
@@ -107,6 +113,8 @@ package enum Mutation: Hashable, Sendable {
     case changeLibraries(LibraryChange)
     case collection(CollectionCommand)
     case transfer(TransferCommand)
+    /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
+    case watchAbsent(keys: [[UInt8]])
     /// Opens the session that the command itself names. `timeToLive` is in milliseconds of the log's stamps.
     case openSession(timeToLive: UInt64)
     /// Keeps the session alive.
@@ -168,7 +176,7 @@ package enum CommandFailure: UInt8, Hashable, Sendable {
     case alreadyAnswered = 5
     /// The session holds as many unanswered outcomes as it may; this attempt was not applied.
     case sessionFull = 6
-    /// The command sent before this one has not been applied, so this attempt was not applied either.
+    /// The command sent before this one has not been applied, or a script's premises do not hold. This attempt was not applied.
     case outOfOrder = 7
     case notADecimal = 8
     case notFinite = 9

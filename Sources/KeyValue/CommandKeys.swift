@@ -30,6 +30,7 @@ extension Query {
         case .getMany(let keys), .exists(let keys), .modifiedSlots(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
         case .timeToLive(let key, _): .one(key)
+        case .premises, .keySet, .absentKeys: .none
         case .commonSubsequence(let key, let other, _): .several([key, other])
         case .collection(let command): command.routed
         case .rows(let keys): .several(keys)
@@ -45,7 +46,7 @@ extension Mutation {
             .deleteIfEqual(let key, _), .incrementDecimal(let key, _, _), .setRange(let key, _, _), .changeBits(let key, _),
             .setForTime(let key, _, _, _, _), .expire(let key, _, _), .getAndExpire(let key, _):
             .one(key)
-        case .delete(let keys), .removeExpired(let keys): .several(keys)
+        case .delete(let keys), .removeExpired(let keys), .watchAbsent(let keys): .several(keys)
         case .setMany(let pairs), .setManyIfAbsent(let pairs): .several(pairs.map(\.key))
         case .combineBits(_, let destination, let sources): .several([destination] + sources)
         case .copy(let key, let destination, _), .rename(let key, let destination, _): .several([key, destination])
@@ -75,7 +76,8 @@ extension CollectionCommand {
 
 extension Transaction {
     fileprivate var keys: CommandKeys {
-        let named = conditions.map(\.key) + commands.flatMap(\.keys.all)
+        // A script must not count on the rows that are left of keys which have moved. Release 0.2.0 applies its effects all the same.
+        let named = conditions.map(\.key) + commands.flatMap(\.keys.all) + (premises == nil ? [] : expected.map(\.key))
         return named.isEmpty ? .none : .several(named)
     }
 }

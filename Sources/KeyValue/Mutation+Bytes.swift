@@ -30,6 +30,7 @@ extension Mutation {
         case collection = 27
         case transfer = 28
         case deleteDatabase = 29
+        case watchAbsent = 32
 
         /// The feature level that a group needs before this command may enter its log. An older replica would stop at the command.
         var neededLevel: UInt16 {
@@ -39,6 +40,7 @@ extension Mutation {
                 .setForTime, .expire, .getAndExpire, .removeExpired, .deleteAll, .deleteDatabase, .transaction, .procedure,
                 .changeLibraries, .collection, .transfer:
                 2
+            case .watchAbsent: 3
             }
         }
 
@@ -59,6 +61,7 @@ extension Mutation {
             case .openSession, .keepSession, .compareTables, .compareRows, .removeExpired, .transaction, .procedure, .changeLibraries,
                 .transfer:
                 false
+            case .watchAbsent: false
             default: true
             }
         }
@@ -68,7 +71,8 @@ extension Mutation {
     package var neededLevel: UInt16 {
         if case .transfer(let command) = self { return command.neededLevel }
         if Redelivery.isCounted(in: self) { return Redelivery.neededLevel }
-        return kind.neededLevel
+        guard case .transaction(let transaction) = self else { return kind.neededLevel }
+        return transaction.commands.reduce(kind.neededLevel) { max($0, $1.neededLevel) }
     }
 
     var kind: Kind {
@@ -99,6 +103,7 @@ extension Mutation {
         case .deleteDatabase: .deleteDatabase
         case .transaction: .transaction
         case .procedure: .procedure
+        case .watchAbsent: .watchAbsent
         case .changeLibraries: .changeLibraries
         case .collection: .collection
         case .transfer: .transfer
@@ -120,6 +125,7 @@ extension Mutation {
         case .delete(let keys), .removeExpired(let keys): keys.first ?? []
         case .transaction(let transaction): transaction.firstWrittenKey
         case .procedure(let procedure): procedure.keys.first ?? []
+        case .watchAbsent: []
         case .collection(let command): command.key
         case .openSession, .keepSession, .compareTables, .compareRows, .deleteAll, .deleteDatabase, .changeLibraries, .transfer: []
         }
@@ -131,7 +137,7 @@ extension Mutation {
         case .set(let key, let value, .ifEqual(let expected), _): key.count + value.count + expected.count + 11
         case .set(let key, let value, _, _), .append(let key, let value, _): key.count + value.count + 10
         case .setMany(let pairs), .setManyIfAbsent(let pairs): pairs.reduce(5) { $0 + $1.key.count + $1.value.count + 7 }
-        case .delete(let keys): keys.reduce(5) { $0 + $1.count + 3 }
+        case .delete(let keys), .watchAbsent(let keys): keys.reduce(5) { $0 + $1.count + 3 }
         case .removeExpired(let keys): keys.reduce(13) { $0 + $1.count + 3 }
         case .setForTime(let key, let value, .ifEqual(let expected), _, _): key.count + value.count + expected.count + 30
         case .setForTime(let key, let value, _, _, _): key.count + value.count + 29
@@ -195,6 +201,7 @@ extension Mutation {
             writer.write(counted: destination)
         case .transaction(let transaction): transaction.write(to: &writer)
         case .procedure(let procedure): procedure.write(to: &writer)
+        case .watchAbsent(let keys): writer.write(list: keys)
         case .changeLibraries(let change): change.write(to: &writer)
         case .collection(let command): command.write(to: &writer, withFirstKey: false)
         case .transfer(let command): command.write(to: &writer)
@@ -238,6 +245,9 @@ extension Mutation {
             let procedure = try Procedure(from: &reader)
             guard procedure.keys.first ?? [] == firstKey else { throw .malformed("the first key of a procedure") }
             self = .procedure(procedure)
+        case .watchAbsent:
+            try Self.requireNone(firstKey)
+            self = .watchAbsent(keys: try reader.readList())
         case .changeLibraries:
             try Self.requireNone(firstKey)
             self = .changeLibraries(try LibraryChange(from: &reader))

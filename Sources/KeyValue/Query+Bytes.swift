@@ -28,6 +28,9 @@
 ///     24 scan       as 6; the kind of the keys + 1, or 0; the database + 1 u8, or 0 for all
 ///     25 databaseSizes  nothing
 ///     26 randomKey  seed u64, database u8
+///     29 premises   as in `Premises.swift`; from feature level 3 on, like the next ones
+///     30 keySet     nothing
+///     33 absentKeys nothing
 ///
 /// Kinds from 9 on need feature level 2. A range is flags u8 (1 in bits, 2 has an end), the first position i64, and the last one i64 if the
 /// range has an end.
@@ -41,7 +44,7 @@ extension Query {
     }
 
     /// The feature level at which every node that may lead can answer the query.
-    package var neededLevel: UInt16 { kind.rawValue < Kind.range.rawValue ? 1 : 2 }
+    package var neededLevel: UInt16 { kind.rawValue < Kind.range.rawValue ? 1 : kind.rawValue <= Kind.randomKeyOfDatabase.rawValue ? 2 : 3 }
 
     /// The approximate size of the byte form.
     package var byteCount: Int {
@@ -59,6 +62,7 @@ extension Query {
         case .timeToLive(let key, _): key.count + 6
         case .modifiedSlots(let keys): keys.reduce(5) { $0 + $1.count + 3 }
         case .transaction(let transaction): transaction.byteCount
+        case .premises, .keySet, .absentKeys: Premises.byteCountMax + 2
         }
     }
 
@@ -116,6 +120,8 @@ extension Query {
             writer.write(isInstant ? 1 : 0 as UInt8)
         case .modifiedSlots(let keys): writer.write(list: keys)
         case .transaction(let transaction): transaction.write(to: &writer)
+        case .premises(let premises): premises.write(to: &writer)
+        case .keySet, .absentKeys: break
         }
     }
 
@@ -183,6 +189,9 @@ extension Query {
             guard flag <= 1 else { throw .malformed("a flag") }
             self = .timeToLive(key: key, isInstant: flag == 1)
         case .modifiedSlots: self = .modifiedSlots(keys: try reader.readList())
+        case .premises: self = .premises(try Premises(from: &reader))
+        case .keySet: self = .keySet
+        case .absentKeys: self = .absentKeys
         case .transaction:
             let transaction = try Transaction(from: &reader)
             guard transaction.isReadOnly else { throw .malformed("a query that writes") }
@@ -224,6 +233,9 @@ extension Query {
         case scanDatabase = 24
         case databaseSizes = 25
         case randomKeyOfDatabase = 26
+        case premises = 29
+        case keySet = 30
+        case absentKeys = 33
     }
 
     private var kind: Kind {
@@ -244,6 +256,9 @@ extension Query {
         case .commonSubsequence: .commonSubsequence
         case .timeToLive: .timeToLive
         case .modifiedSlots: .modifiedSlots
+        case .premises: .premises
+        case .keySet: .keySet
+        case .absentKeys: .absentKeys
         case .transaction: .transaction
         case .libraries: .libraries
         case .collection: .collection

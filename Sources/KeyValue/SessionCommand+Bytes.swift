@@ -46,6 +46,7 @@
 ///     27    collection     as in `CollectionCommand.swift`
 ///     28    transfer       as in `TransferCommand.swift`
 ///     29    deleteDatabase  the database u8
+///     32    watchAbsent    count of keys; each key. From feature level 3 on
 ///
 /// A count is a varint: seven bits in each byte, the lowest first, with the top bit set while more bytes follow. A value or a further key
 /// is a count of bytes and the bytes. A time to live is described in `TimeToLive.swift`.
@@ -156,6 +157,7 @@ extension SessionCommand {
         case .set, .setMany, .append, .increment, .incrementDecimal, .setManyIfAbsent, .setRange, .changeBits, .combineBits, .copy, .rename,
             .setForTime, .expire, .getAndExpire, .transaction, .procedure, .changeLibraries:
             true
+        case .watchAbsent: false
         case .collection:
             if case .collection(let command)? = (try? SessionCommand(bytes: bytes))?.mutation {
                 !command.operation.onlyRemoves

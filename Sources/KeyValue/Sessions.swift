@@ -66,6 +66,8 @@ package struct Sessions: Sendable {
     /// Has to follow directly after `admit` has returned `fresh`.
     package mutating func keep(_ outcome: Outcome, of command: SessionCommand, place: Int) {
         precondition(entries[place].session.id == command.session, "an outcome is kept in its own session")
+        // A script whose premises have failed keeps its sequence for the next attempt, and the commands behind it wait for that.
+        if case .failed(.outOfOrder) = outcome { return }
         entries[place].session.keep(outcome, for: command.sequence)
     }
 

@@ -22,9 +22,13 @@ package struct StagedRows<Base: ReadableRows>: Rows {
     /// The same by database.
     private var addedOthers = OtherDatabases()
 
-    package init(over base: Base) { self.base = base }
+    /// `time` is the one that commands see. It may be earlier than that of `base`, if nothing that they read has expired in between.
+    package init(over base: Base, at time: UInt64? = nil) {
+        self.base = base
+        self.time = time ?? base.time
+    }
 
-    package var time: UInt64 { base.time }
+    package let time: UInt64
     package var count: UInt64 { UInt64(clamping: (isAnew ? 0 : Int64(clamping: base.count)) + addedCount) }
     package var others: OtherDatabases { isAnew ? addedOthers : base.others + addedOthers }
     package var largestID: UInt64 { base.largestID }
@@ -79,7 +83,7 @@ package struct StagedRows<Base: ReadableRows>: Rows {
     }
 
     package mutating func removeAll() {
-        self = StagedRows(over: base)
+        self = StagedRows(over: base, at: time)
         isAnew = true
     }
 
@@ -105,6 +109,8 @@ package struct StagedRows<Base: ReadableRows>: Rows {
     package func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] {
         isAnew ? [] : try base.keys(after: id, limit: limit)
     }
+
+    package func isChanged(_ key: [UInt8]) -> Bool { changes[key] != nil }
 
     /// The rows as they are after the changes, in the order of the first changes. Nil for a key that does not exist any more.
     package var changedRows: [(key: [UInt8], row: (content: RowContent, expiresAt: UInt64?)?)] {

@@ -62,7 +62,10 @@ extension StateMachine {
             return .integers(fields.map { $0.number(in: value) })
         case .commonSubsequence(let key, let other, let answer):
             return try commonSubsequence(key, other, answer, from: rows)
-        case .modifiedSlots(let keys): return .integers(try keys.map { Int64(clamping: transfers.modifiedSlot(try rows.state(of: $0))) })
+        case .modifiedSlots(let keys): return .integers(try keys.map { Int64(clamping: try version(of: $0, in: rows)) })
+        case .premises: return .done
+        case .absentKeys: return .value(absentKeys.bytes)
+        case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
         case .transaction(let transaction): return try answer(transaction, from: rows, at: time)
         case .libraries: return .values(libraries.all.map(\.bytes))
         case .transfers: return .values(transfers.all.map(\.bytes))

@@ -9,6 +9,7 @@ package struct StateMachine: Hashable, Sendable {
     package private(set) var sessions: Sessions
     package private(set) var libraries: FunctionLibraries
     package private(set) var transfers: KeyTransfers
+    package internal(set) var absentKeys: AbsentKeys
     /// Every replica of a shard must have the same.
     let valueBytesMax: Int
     /// Changes only while a command is applied.
@@ -16,8 +17,9 @@ package struct StateMachine: Hashable, Sendable {
 
     package init(
         sessions: Sessions = Sessions(), libraries: FunctionLibraries = FunctionLibraries(), transfers: KeyTransfers = KeyTransfers(),
-        valueBytesMax: Int = StateMachine.valueBytesMax
+        absentKeys: AbsentKeys = AbsentKeys(), valueBytesMax: Int = StateMachine.valueBytesMax
     ) {
+        self.absentKeys = absentKeys
         self.sessions = sessions
         self.libraries = libraries
         self.transfers = transfers
@@ -41,6 +43,7 @@ package struct StateMachine: Hashable, Sendable {
         case .fresh(let place):
             rules = EntryRules(command)
             defer { rules = .outsideOfLog }
+            let largestID = rows.largestID
             let outcome: Outcome =
                 switch command.mutation {
                 case .transfer(.libraries(let attempt, let change)) where transfers.isCopying(attempt): libraries.apply(change)
@@ -49,8 +52,11 @@ package struct StateMachine: Hashable, Sendable {
                 case let mutation where !transfers.servesAll && !transfers.serves(.mutation(mutation)): .failed(.keysElsewhere)
                 case .transaction(let transaction): try perform(transaction, slot: slot, on: &rows)
                 case .collection(let command): try performWithinLimit(command, slot: slot, on: &rows)
+                case .watchAbsent(let keys): try watchAbsent(keys, slot: slot, in: rows)
                 default: try perform(command.mutation, slot: slot, on: &rows)
                 }
+            if case .transfer(let command) = command.mutation { receiveAbsentKeys(with: command, outcome) }
+            if rows.largestID != largestID { try absentKeys.forgetWritten(by: command.mutation, in: rows) }
             sessions.keep(outcome, of: command, place: place)
             return outcome
         }
@@ -126,7 +132,7 @@ package struct StateMachine: Hashable, Sendable {
         case .deleteDatabase(let database):
             try rows.removeAll(in: database)
             return .done
-        case .procedure: return .transaction(nil)
+        case .procedure, .watchAbsent: return .transaction(nil)
         case .openSession, .keepSession, .removeExpired, .transaction, .changeLibraries, .transfer:
             preconditionFailure("this command is no part of a transaction, and has been settled before")
         }

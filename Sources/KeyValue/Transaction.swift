@@ -20,6 +20,13 @@ package struct Transaction: Hashable, Sendable {
     /// The same for a transaction that only reads. It is more than a gateway holds for its clients.
     package static let readBytesMax = 256 << 20
 
+    /// Nil unless these are a script's effects of feature level 3.
+    package var premises: Premises? { if case .query(.premises(let premises))? = commands.first { premises } else { nil } }
+
+    package func resting(on premises: Premises) -> Transaction {
+        Transaction(conditions: conditions, expected: expected, commands: [.query(.premises(premises))] + commands, reply: reply)
+    }
+
     /// The first key of the first mutation that has one, by which the log shows the transaction.
     var firstWrittenKey: [UInt8] {
         for case .mutation(let mutation) in commands where !mutation.firstKey.isEmpty { return mutation.firstKey }
@@ -32,7 +39,7 @@ package struct Transaction: Hashable, Sendable {
     }
 }
 
-/// A key, and the slot of the command that wrote it last. 0 if the key did not exist.
+/// A key, and the slot of the command that wrote it last. If the key did not exist, its version in `AbsentKeys`, or 0.
 package struct WatchedKey: Hashable, Sendable {
     package let key: [UInt8]
     package let modifiedSlot: UInt64
@@ -41,6 +48,9 @@ package struct WatchedKey: Hashable, Sendable {
         self.key = key
         self.modifiedSlot = modifiedSlot
     }
+
+    /// `current` is what `Query.modifiedSlots` says now. A key that was absent without a version only has to be absent.
+    package func isUnchanged(_ current: UInt64) -> Bool { current == modifiedSlot || modifiedSlot == 0 && AbsentKeys.isVersion(current) }
 }
 
 /// A row as a script has found it. Scripts that wait for each other can build on rows that have no slot yet, so this names no slot.
@@ -79,11 +89,13 @@ package struct ExpectedRow: Hashable, Sendable {
 }
 
 extension StateMachine {
-    func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
+    mutating func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
+        let premises = transaction.premises
         guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
-            return .transaction(nil)
+            return premises == nil ? .transaction(nil) : .failed(.outOfOrder)
         }
-        var staged = StagedRows(over: rows)
+        if let premises, try !holds(premises, transaction.expected, in: rows) { return .failed(.outOfOrder) }
+        var staged = StagedRows(over: rows, at: premises?.time)
         var outcomes: [Outcome] = []
         var byteCount = 0
         for command in transaction.commands {
@@ -92,6 +104,8 @@ extension StateMachine {
                 case .query(let query): try answer(query, from: staged, at: rows.time)
                 case .mutation(let mutation): try perform(mutation, slot: slot, on: &staged)
                 }
+            // A later command may delete the key again.
+            if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
             if transaction.reply == nil { byteCount += outcome.byteCount }
             guard byteCount <= min(Transaction.outcomeBytesMax, rules.answerBytesMax) else { return .failed(.answersTooLarge) }
             outcomes.append(outcome)
@@ -118,7 +132,7 @@ extension StateMachine {
     }
 
     private func holds(_ conditions: [WatchedKey], in rows: some ReadableRows) throws -> Bool {
-        for watched in conditions where try transfers.modifiedSlot(rows.state(of: watched.key)) != watched.modifiedSlot { return false }
+        for watched in conditions where try !watched.isUnchanged(version(of: watched.key, in: rows)) { return false }
         return true
     }
 }

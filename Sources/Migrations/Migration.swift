@@ -32,5 +32,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 10, name: "V0010_databases", release: "0.2.0", sql: PackageResources.V0010_databases_sql),
         Migration(number: 11, name: "V0011_key_range", release: "0.3.0", sql: PackageResources.V0011_key_range_sql),
         Migration(number: 12, name: "V0012_field_expiry_views", release: "0.3.0", sql: PackageResources.V0012_field_expiry_views_sql),
+        Migration(number: 13, name: "V0013_absent_keys", release: "0.3.0", sql: PackageResources.V0013_absent_keys_sql),
     ]
 }

@@ -34,6 +34,7 @@ enum MutationText {
         case .deleteAll: "FLUSHALL"
         case .deleteDatabase(let database): "FLUSHDB (database \(database.number))"
         case .transaction(let transaction): (transaction.reply == nil ? "EXEC " : "EVAL ") + text(transaction)
+        case .watchAbsent(let all): "WATCH \(keys(all))"
         case .procedure(let procedure): "\(procedure.requests.count) requests of a procedure"
         case .changeLibraries(.delete(let name)): "FUNCTION DELETE \(KeyText.quoted(name))"
         case .changeLibraries(.load(let libraries, _)):
@@ -64,6 +65,7 @@ enum MutationText {
         case .claim(let keys, let isAwaited):
             "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
         case .libraries: "copy function libraries from another shard"
+        case .absentKeys: "copy the versions of watched keys from another shard"
         case .put(_, let rows, _): "copy \(rows.count) rows of keys from another shard"
         case .open: "serve keys that have come from another shard"
         }

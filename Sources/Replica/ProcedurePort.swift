@@ -7,11 +7,11 @@ package protocol ProcedurePort: AnyObject {
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
 }
 
-/// The rows that a procedure sees. To be called on the owner's thread.
+/// The rows that a procedure sees. All answers to one procedure are of one state. To be called on the owner's thread, one call at a time.
 package protocol ProcedureRows: AnyObject {
     /// Nil for a key that does not exist. Nil for all if they can't be read now.
     func find(_ keys: [[UInt8]], completion: @escaping ([FoundRow?]?) -> Void)
-    /// Answers a query that names no key, without what earlier procedures have written and the table does not have yet.
+    /// Answers for the elements of a collection that `find` has returned, for all keys, for libraries and for watched keys. Nil as for `find`.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
 }
 

@@ -3,15 +3,12 @@ internal import KeyValue
 internal import Paxos
 
 /// Carries out procedures where this node leads the shard: one after the other, each on the rows as the one before has left them. So many
-/// scripts for one key take one commit together, and not one each.
+/// scripts for one key take one commit together, and not one each (docs/protocol.md, "Scripts").
 ///
-/// The effects enter the log under the session and sequence of the procedure. The entry says which rows the procedure has found: if another command
-/// has changed one of them meanwhile, nothing happens, and the client's node sends the procedure again.
+/// The effects enter the log under the session and sequence of the procedure. The entry says what the procedure has found: if another command
+/// has changed that meanwhile, nothing happens. The procedure then runs again exclusively, while other writes are held back.
 final class ProcedureQueue {
-    private struct CommandID: Hashable {
-        let session: SessionID
-        let sequence: UInt64
-    }
+    private typealias CommandID = UnappliedEffects.CommandID
 
     private struct Waiting {
         let origin: NodeID
@@ -20,154 +17,190 @@ final class ProcedureQueue {
         let previous: UInt64
         let command: SessionCommand
         let procedure: Procedure
+        var isExclusive: Bool
     }
 
     private let port: any ProcedurePort
     private let replica: Replica
     private let refuse: (NodeID, SessionID, UInt64, Refusal) -> Void
-    private let read: (Query, @escaping (ServiceReply) -> Void) -> Void
+    private let read: (Query, @escaping (Outcome?) -> Void) -> Void
     private let waitingMax: Int
 
     private var ballot: Ballot?
     private var waiting: Deque<Waiting> = []
-    private var running: Waiting?
-    /// Another shard has these keys of the running procedure.
-    private var movedKeys: [[UInt8]] = []
-    /// The rows that procedures have written and the table lacks, each with its last writer.
-    private var written: [[UInt8]: (row: FoundRow?, by: CommandID)] = [:]
-    private var writers: [CommandID: [[UInt8]]] = [:]
-    /// The procedure that has deleted all keys, until it is applied. The next one waits for it.
-    private var clearing: CommandID?
-    /// Procedures that need a collection which one before them has written. Its elements can be read only once the table has them.
-    private var finding: [(keys: [[UInt8]], completion: ([FoundRow?]?) -> Void)] = []
+    private var running: (id: CommandID, view: ProcedureView)?
+    private var unapplied = UnappliedEffects()
+    /// Of each session the last procedure that has its outcome. A copy of it that comes late is not run.
+    private var settledUpTo: [SessionID: UInt64] = [:]
+    private var hold: WriteHold
+    private var contended = ContendedKeys()
 
     init(
-        port: any ProcedurePort, replica: Replica, waitingMax: Int, refuse: @escaping (NodeID, SessionID, UInt64, Refusal) -> Void,
-        read: @escaping (Query, @escaping (ServiceReply) -> Void) -> Void
+        port: any ProcedurePort, replica: Replica, waitingMax: Int, holdTimeMax: TimeSpan,
+        refuse: @escaping (NodeID, SessionID, UInt64, Refusal) -> Void, read: @escaping (Query, @escaping (Outcome?) -> Void) -> Void
     ) {
         self.port = port
         self.replica = replica
         self.waitingMax = waitingMax
         self.refuse = refuse
         self.read = read
+        hold = WriteHold(replica, timeMax: holdTimeMax)
     }
+
+    /// The replica is gone, and a script may outlive it. Its thread must not wait for rows.
+    deinit { running?.view.fail(.unavailable) }
+
+    private var now: Instant { replica.timing.now }
+
+    /// The next moment at which `tick` has something to do.
+    var deadline: Instant { hold.deadline }
 
     func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
         guard let command = try? SessionCommand(bytes: bytes), case .procedure(let procedure) = command.mutation else { return }
         let id = CommandID(session: command.session, sequence: command.sequence)
         followLeader()
-        guard ballot != nil else { return refuse(origin, id.session, id.sequence, .notLeader(replica.status.leader?.rawValue)) }
+        let new = Waiting(
+            origin: origin, id: id, previous: previous, command: command, procedure: procedure,
+            isExclusive: contended.includes(procedure.keys, at: now))
+        guard ballot != nil else { return refuse(new) }
         // Sent again while it is under way: its outcome is the answer to both.
-        guard running?.id != id, !waiting.contains(where: { $0.id == id }), !replica.isUnderWay(id.session, id.sequence) else { return }
-        guard waiting.count < waitingMax else { return refuse(origin, id.session, id.sequence, .busy) }
-        waiting.append(Waiting(origin: origin, id: id, previous: previous, command: command, procedure: procedure))
+        guard running?.id != id, !unapplied.contains(id) else { return }
+        // What a session sends again belongs before its later procedures.
+        let index = waiting.firstIndex { $0.id.sequence >= id.sequence && $0.id.session == id.session } ?? waiting.count
+        if index < waiting.count, waiting[index].id == id {
+            let wasExclusive = waiting[index].isExclusive
+            waiting[index] = new
+            if wasExclusive { waiting[index].isExclusive = true }
+        } else {
+            guard waiting.count < waitingMax else { return refuse(origin, id.session, id.sequence, .busy) }
+            waiting.insert(new, at: index)
+        }
         runNext()
     }
 
-    /// To be called whenever this replica may have begun or ceased to lead.
-    func followLeader() {
+    /// To be called in each turn.
+    func tick() {
+        followLeader()
+        if now >= hold.deadline { hold.release() }
+        runNext()
+    }
+
+    func applied(_ command: AppliedCommand) {
+        guard !unapplied.isEmpty, let keys = unapplied.remove(CommandID(session: command.session, sequence: command.sequence)) else {
+            return
+        }
+        if command.outcome != .failed(.outOfOrder) {
+            settledUpTo[command.session] = max(command.sequence, settledUpTo[command.session] ?? 0)
+        }
+        // Below feature level 3 a conflict is an outcome like that of a watched key.
+        if command.outcome == .failed(.outOfOrder) || command.outcome == .transaction(nil) {
+            contended.add(keys, at: now)
+            if let view = running?.view, view.usesUnapplied { view.fail(.conflict) }
+        }
+        running?.view.effectsWereApplied()
+    }
+
+    private func followLeader() {
         guard ballot != replica.status.leads else { return }
         ballot = replica.status.leads
-        written = [:]
-        writers = [:]
-        clearing = nil
+        unapplied = UnappliedEffects()
+        settledUpTo = [:]
+        hold.release()
         let refused = waiting
         waiting = []
         for procedure in refused { refuse(procedure) }
-        findAgain()
+        running?.view.fail(.unavailable)
     }
 
-    func applied(_ session: SessionID, _ sequence: UInt64) {
-        guard !writers.isEmpty || clearing != nil else { return }
-        let id = CommandID(session: session, sequence: sequence)
-        for key in writers.removeValue(forKey: id) ?? [] where written[key]?.by == id { written[key] = nil }
-        findAgain()
-        guard clearing == id else { return }
-        clearing = nil
-        runNext()
-    }
-
+    /// A client that is told of the leader which it has asked would not send again.
     private func refuse(_ procedure: Waiting) {
-        refuse(procedure.origin, procedure.id.session, procedure.id.sequence, .notLeader(replica.status.leader?.rawValue))
+        let leader = replica.status.leads == nil ? replica.status.leader?.rawValue : nil
+        refuse(procedure.origin, procedure.id.session, procedure.id.sequence, .notLeader(leader))
     }
 
     private func runNext() {
-        guard running == nil, clearing == nil, let next = waiting.popFirst() else { return }
-        guard let time = replica.groupTime else {
-            refuse(next)
-            return runNext()
+        while running == nil, let next = waiting.first {
+            guard let time = replica.groupTime, replica.follows(next.previous, of: next.id.session) else {
+                refuse(waiting.removeFirst())
+                continue
+            }
+            guard next.id.sequence > settledUpTo[next.id.session] ?? 0 else {
+                proposeNothing(for: waiting.removeFirst(), keys: [next.procedure.keys.first ?? []], at: time)
+                continue
+            }
+            let isExclusive = next.isExclusive || contended.includes(next.procedure.keys, at: now)
+            if !isExclusive { hold.release() }
+            guard !isExclusive || hold.acquire(areEffectsApplied: unapplied.isEmpty, at: now), !unapplied.deletesAll else { return }
+            run(waiting.removeFirst(), at: time, isExclusive: isExclusive)
         }
-        running = next
-        let startedUnder = ballot
-        port.run(next.procedure, at: time, rows: self) { [self] result in finished(next, result, startedUnder) }
+        if running == nil { hold.release() }
     }
 
-    private func finished(_ procedure: Waiting, _ result: ProcedureResult?, _ startedUnder: Ballot?) {
-        running = nil
+    private func run(_ procedure: Waiting, at time: UInt64, isExclusive: Bool) {
+        let view = ProcedureView(
+            at: time, isExclusive: isExclusive, unapplied: { [weak self] in self?.unapplied ?? UnappliedEffects() }, table: read)
+        running = (procedure.id, view)
+        port.run(procedure.procedure, at: time, rows: view) { [weak self] result in self?.finished(procedure, view, result) }
+    }
+
+    private func finished(_ procedure: Waiting, _ view: ProcedureView, _ result: ProcedureResult?) {
         followLeader()
-        // An entry with such keys is refused when it is applied, and the client's node asks the other shard.
-        let refused = movedKeys.map { WatchedKey(key: $0, modifiedSlot: .max) }
-        movedKeys = []
-        let result =
-            refused.isEmpty
-            ? result : ProcedureResult(transaction: Transaction(conditions: refused, commands: []), written: [], deletesAll: false)
-        if let result, ballot == startedUnder, ballot != nil { propose(procedure, result) } else { refuse(procedure) }
+        running = nil
+        switch (view.failure, result) {
+        case (nil, let result?): propose(procedure, result, view.premises)
+        case (.moved(let keys)?, _): proposeNothing(for: procedure, keys: keys, at: view.premises.time)
+        case (.conflict?, _) where !view.isExclusive:
+            contended.add(procedure.procedure.keys, at: now)
+            repeatExclusively(procedure)
+        case (.needsExclusiveRun?, _): repeatExclusively(procedure)
+        default: refuse(procedure)
+        }
         runNext()
+        // The hold may have a new deadline.
+        replica.timing.requestTurn()
     }
 
-    private func propose(_ procedure: Waiting, _ result: ProcedureResult) {
+    private func repeatExclusively(_ procedure: Waiting) {
+        var procedure = procedure
+        procedure.isExclusive = true
+        waiting.prepend(procedure)
+    }
+
+    /// Its condition never holds. The client's node gets the outcome that the session has kept, or learns that another shard has the keys.
+    private func proposeNothing(for procedure: Waiting, keys: [[UInt8]], at time: UInt64) {
+        let transaction = Transaction(conditions: keys.map { WatchedKey(key: $0, modifiedSlot: .max) }, commands: [])
+        propose(procedure, ProcedureResult(transaction: transaction, written: [], deletesAll: false), Premises(time: time))
+    }
+
+    private func propose(_ procedure: Waiting, _ result: ProcedureResult, _ premises: Premises) {
         let id = procedure.id
+        let effects = replica.status.level >= .third ? result.transaction.resting(on: premises) : result.transaction
         let command = SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: procedure.command.answeredBelow,
-            previous: procedure.command.previous,
-            mutation: .transaction(result.transaction))
+            previous: procedure.command.previous, mutation: .transaction(effects), time: premises.time)
         let isTaken = replica.propose(
-            from: procedure.origin, session: id.session, sequence: id.sequence, previous: procedure.previous, command: command.bytes)
-        guard isTaken else { return }
-        if result.deletesAll {
-            clearing = id
-        } else if !result.written.isEmpty {
-            writers[id] = result.written.map(\.key)
-            for (key, row) in result.written { written[key] = (row, id) }
-        }
+            from: procedure.origin, session: id.session, sequence: id.sequence, previous: procedure.previous, command: command.bytes,
+            isEffects: true)
+        if isTaken { unapplied.add(result, of: id, naming: procedure.procedure.keys) }
     }
 }
 
-extension ProcedureQueue: ProcedureRows {
-    private func findAgain() {
-        let earlier = finding
-        finding = []
-        for (keys, completion) in earlier { find(keys, completion: completion) }
+/// The keys of procedures that have lately met a conflict. Procedures that name one of them run exclusively from the start.
+private struct ContendedKeys {
+    private static let memory = TimeSpan.milliseconds(1000)
+    private static let countMax = 4096
+
+    /// The empty key also stands for procedures that name none.
+    private var keys: Set<[UInt8]> = []
+    private var until = Instant.zero
+
+    func includes(_ named: [[UInt8]], at now: Instant) -> Bool {
+        now < until && (named.isEmpty ? keys.contains([]) : named.contains(where: keys.contains))
     }
 
-    func find(_ keys: [[UInt8]], completion: @escaping ([FoundRow?]?) -> Void) {
-        guard !keys.contains(where: { written[$0]?.row?.content.kind != nil }) else { return finding.append((keys, completion)) }
-        let missing = keys.filter { written[$0] == nil }
-        let known = keys.map { written[$0]?.row }
-        guard !missing.isEmpty else { return completion(known) }
-        // One query, so that all rows are of one slot.
-        answer(.rows(keys: missing)) { [self, written] outcome in
-            if outcome == .failed(.keysElsewhere) { movedKeys = missing }
-            guard case .items(let outcomes) = outcome, outcomes.count == missing.count else { return completion(nil) }
-            var found = outcomes.map(FoundRow.init)[...]
-            completion(zip(keys, known).map { key, row in written[key] == nil ? found.popFirst() ?? nil : row })
-        }
-    }
-
-    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
-        read(query) { reply in
-            if case .outcome(let outcome) = reply { completion(outcome) } else { completion(nil) }
-        }
-    }
-}
-
-extension FoundRow {
-    /// Nil for a key that does not exist.
-    init?(_ outcome: Outcome) {
-        guard case .items(let parts) = outcome, parts.count == 3, case .value(let value?) = parts[0], case .integer(let kind) = parts[1],
-            case .integer(let instant) = parts[2]
-        else { return nil }
-        let collection = Collection.Kind(rawValue: UInt8(truncatingIfNeeded: kind)).flatMap { Collection(kind: $0, bytes: value) }
-        self.init(content: collection.map { .collection($0) } ?? .string(value), expiresAt: instant > 0 ? UInt64(instant) : nil)
+    mutating func add(_ named: [[UInt8]], at now: Instant) {
+        if now >= until || keys.count >= Self.countMax { keys = [] }
+        keys.formUnion(named.isEmpty ? [[]] : Array(named.prefix(Self.countMax)))
+        until = now + Self.memory
     }
 }

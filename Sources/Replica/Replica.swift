@@ -30,6 +30,8 @@ final class Replica {
     var proposalBytes = 0
     /// Proposals wait, so that keys that move can be copied faster than they change.
     var holdsProposals: Bool = false
+    /// While a `WriteHold` lasts, only so many of `proposals` may be proposed.
+    var admittedCount: Int?
     /// Of the sessions that had something proposed under `orderedBallot`.
     private var sessions: [SessionID: SessionProgress] = [:]
     private var orderedBallot: Ballot?
@@ -39,7 +41,7 @@ final class Replica {
 
     private var feed = TableFeed()
     /// Given to the table.
-    private var handedUpTo: Slot
+    private(set) var handedUpTo: Slot
     var reads = ReadQueue()
     private var ledgerReads: [UInt64: LogRequest] = [:]
     private var ledgerReadToken: UInt64 = 0
@@ -152,14 +154,15 @@ final class Replica {
     /// Writes that need room are refused: nothing of them reaches the log.
     var refusesWrites: Bool { status.refusesWrites }
 
-    /// Whether a command has been proposed, and not been applied yet.
-    func isUnderWay(_ session: SessionID, _ sequence: UInt64) -> Bool {
-        guard orderedBallot == status.leads, let progress = sessions[session] else { return false }
-        return sequence <= progress.lastProposed && sequence > progress.lastApplied
+    /// Whether `propose` would take a command that the session has sent after `previous`.
+    func follows(_ previous: UInt64, of session: SessionID) -> Bool {
+        previous == 0 || orderedBallot == status.leads && sessions[session]?.lastProposed == previous
     }
 
     /// Refused unless this replica leads and proposed, or has queued, what the session sent before. True if the command will be proposed.
-    @discardableResult func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8]) -> Bool {
+    @discardableResult func propose(
+        from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], isEffects: Bool = false
+    ) -> Bool {
         func refuse(_ refusal: Refusal) -> Bool {
             answer(.refused(origin, session, sequence, refusal))
             return false
@@ -180,15 +183,15 @@ final class Replica {
         guard proposals.count < limits.proposalsMax, proposalBytes + command.count <= limits.proposalBytesMax else { return refuse(.busy) }
         guard limits.admits(proposal: command, at: status.level) else { return refuse(.busy) }
         var command = command
-        guard addTime(to: &command) else { return refuse(.notLeader(nil)) }
+        // The effects of a procedure have their time already.
+        guard isEffects || addTime(to: &command) else { return refuse(.notLeader(nil)) }
         addAnswerLimit(to: &command, for: origin)
         if let known {
             sessions.values[known].lastProposed = sequence
         } else {
             sessions[session] = SessionProgress(lastProposed: sequence)
         }
-        proposals.append(Proposal(origin: origin, session: session, sequence: sequence, command: command))
-        proposalBytes += command.count
+        enqueue(Proposal(origin: origin, session: session, sequence: sequence, command: command), isEffects: isEffects)
         timing.requestTurn()
         return true
     }
@@ -343,7 +346,7 @@ final class Replica {
         if status.leads == nil { return refuseProposals() }
         let isNear = isQuorumNear
         guard !holdsProposals, !status.hasOpenProposals || !isNear else { return }
-        let count = min(status.proposalRoom, proposals.count, isNear ? ProposalPacing.batchMax : .max)
+        let count = min(status.proposalRoom, proposals.count, admittedCount ?? .max, isNear ? ProposalPacing.batchMax : .max)
         guard count > 0 else { return }
         var byteRoom = status.proposalByteRoom
         var commands: [[UInt8]] = []
@@ -354,6 +357,7 @@ final class Replica {
             byteRoom -= proposal.command.count
             commands.append(proposal.command)
         }
+        admittedCount? -= commands.count
         step(.proposed(commands, stamp: timing.stamp))
     }
 

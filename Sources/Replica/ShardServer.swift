@@ -202,6 +202,10 @@ package final class ShardServer {
         case .query(let token, .collection(let command)) where command.operation == .leaveTurn:
             turns?.leave(node, command.numbers.first ?? 0)
             loopback.send(.answer(token: token, .done), to: node)
+        case .query(let token, .modifiedSlots(let keys)) where replica.status.leads != nil && replica.status.level >= .third:
+            WatchRequest(token: token, keys: keys, execute: { [weak self] in self?.execute($0, isLocal: false, completion: $1) }) {
+                [loopback] in loopback.send($0, to: node)
+            }.begin()
         case .query(let token, let query):
             replica.read(query, for: node == settings.node ? .local(token, isStaleAllowed: false) : .remote(node, token))
         case .outcome, .refused, .answer, .queryRefused, .answerTooLarge: clients.received(message, from: node)
@@ -261,7 +265,7 @@ package final class ShardServer {
         isAtWork = true
         defer { isAtWork = false }
         clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
-        procedures?.followLeader()
+        procedures?.tick()
         turns?.followLeader()
         senders.followLeader(replica.status.leads)
         replica.holdsProposals = senders.holdsWrites
@@ -305,6 +309,7 @@ package final class ShardServer {
         let deadline = min(
             replica.status.deadline, replica.expiryDeadline, early.deadline, clients.deadline, turns?.deadline ?? .distantFuture,
             senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashVotes.deadline,
+            procedures?.deadline ?? .distantFuture,
             handingOver.first?.deadline ?? .distantFuture)
         guard armedAt.map({ deadline < $0 }) ?? true else { return }
         armedAt = deadline
@@ -358,8 +363,13 @@ package final class ShardServer {
         guard let procedurePort else { return nil }
         let queue = ProcedureQueue(
             port: procedurePort, replica: replica, waitingMax: settings.limits.proceduresMax,
+            holdTimeMax: TimeSpan(nanoseconds: settings.cluster.requestTimeout.nanoseconds / 2),
             refuse: { [loopback] in loopback.send(.refused(session: $1, sequence: $2, $3), to: $0) },
-            read: { [unowned self] query, completion in execute(.query(query), isLocal: true, completion: completion) })
+            read: { [weak self] query, completion in
+                guard let self else { return completion(nil) }
+                let token = localReads.append { if case .outcome(let outcome) = $0 { completion(outcome) } else { completion(nil) } }
+                replica.readAtLogTime(query, for: .local(token, isStaleAllowed: true))
+            })
         procedures = queue
         return queue
     }
@@ -367,7 +377,7 @@ package final class ShardServer {
     private func answer(_ answer: ReplicaAnswer) {
         switch answer {
         case .applied(let command, let isLeader):
-            procedures?.applied(command.session, command.sequence)
+            procedures?.applied(command)
             // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
             let origin = NodeID(rawValue: command.session.node)
             guard isLeader || origin == settings.node else { return }

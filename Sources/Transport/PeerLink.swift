@@ -30,6 +30,9 @@ final class PeerLink {
     private let encryption: Encryption?
     private var sealer: DatagramSealer
     private var opener = DatagramOpener()
+    /// Called when the peer first answers on a connection. It may be a new process.
+    var onConnected: () -> Void = {}
+    private var isConnectionNew = false
 
     private var messagesSentByDatagram: UInt64 = 0
     private var messagesReceivedByDatagram: UInt64 = 0
@@ -201,6 +204,7 @@ final class PeerLink {
 extension PeerLink: PeerConnectionDelegate {
     func connectionOpened(address: SocketAddress?) {
         if let address { connectedAddress = address }
+        isConnectionNew = true
         counts.log("\(name): connected")
     }
 
@@ -213,7 +217,12 @@ extension PeerLink: PeerConnectionDelegate {
 
     func connectionEchoed(_ probe: UInt64) { sealer.echoed(probe) }
 
-    func connectionAnswered() { health.sign(on: .streamOut, at: .now()) }
+    func connectionAnswered() {
+        health.sign(on: .streamOut, at: .now())
+        guard isConnectionNew else { return }
+        isConnectionNew = false
+        onConnected()
+    }
 
     func connectionLost() { counts.log("\(name): connection lost") }
 }

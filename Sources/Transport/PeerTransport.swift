@@ -16,6 +16,8 @@ package struct TransportHandlers {
     package let onBroadcast: (Broadcast, NodeID) -> Void
     /// The nodes that this node has streams with, in both directions.
     package let onStreamsChanged: ([NodeID]) -> Void
+    /// A peer has answered on a new connection. It may have been restarted, also if `onStreamsChanged` has not missed it.
+    package let onConnected: () -> Void
     /// Takes one line. Lines that unknown senders can cause come at a bounded rate.
     package let log: (String) -> Void
 
@@ -23,8 +25,9 @@ package struct TransportHandlers {
         onEnvelope: @escaping (Envelope, ShardID) -> Void, onService: @escaping (ServiceMessage, NodeID, ShardID) -> Void,
         onNodeMessage: @escaping (NodeMessage, NodeID) -> Void = { _, _ in },
         onBroadcast: @escaping (Broadcast, NodeID) -> Void = { _, _ in }, onStreamsChanged: @escaping ([NodeID]) -> Void = { _ in },
-        log: @escaping (String) -> Void
+        onConnected: @escaping () -> Void = {}, log: @escaping (String) -> Void
     ) {
+        self.onConnected = onConnected
         self.onEnvelope = onEnvelope
         self.onService = onService
         self.onNodeMessage = onNodeMessage
@@ -103,6 +106,7 @@ package final class PeerTransport: NetworkPort {
                     peer: $0, codec: codec, usesDatagrams: usesDatagrams, limits: limits, encryption: encryption, eventLoop: eventLoop,
                     counts: counts, lookUp: lookUp)
             }
+            links[place]?.onConnected = handlers.onConnected
             if ticker != nil { links[place]?.start() }
         }
     }

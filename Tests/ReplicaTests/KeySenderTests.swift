@@ -186,6 +186,19 @@ struct KeySenderTests {
         #expect(Int(count) == number * (isOneList ? 20 : 3))
     }
 
+    @Test func aWatchedKeyThatIsAbsentKeepsItsVersion() throws {
+        let move = try Move()
+        let keys = [Self.key, Array("mn".utf8)]
+        try move.source.run(.watchAbsent(keys: keys))
+        try move.source.run(.increment(key: keys[1], by: 1))
+        try move.source.run(.delete(keys: [keys[1]]))
+        let seen = try move.source.table.answer(.modifiedSlots(keys: keys))
+        try #require(seen != .integers([0, 0]))
+        move.sender.start()
+        #expect(move.run { move.sender.stage == .finished })
+        #expect(try move.target.table.answer(.modifiedSlots(keys: keys)) == seen)
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()

@@ -111,9 +111,19 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         run(for: .milliseconds(0))
     }
 
+    /// If it is set, it carries out the procedures.
+    var procedurePort: (any ProcedurePort)?
+
+    /// As when the replica moves to another node.
+    func removeServer() {
+        pending = []
+        server = nil
+    }
+
     // MARK: Ports
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
+        if let procedurePort { return procedurePort.run(procedure, at: time, rows: rows, completion: completion) }
         let key = procedure.keys[0]
         rows.find([key]) { [unowned self] found in
             let row = found?.first ?? nil

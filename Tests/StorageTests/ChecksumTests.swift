@@ -99,12 +99,12 @@ import Testing
             DROP TABLE elements; DROP TABLE removed_collections; DROP VIEW libraries; DROP TABLE function_libraries; DROP INDEX key_values_by_expiry; DROP VIEW keys; CREATE VIEW keys AS SELECT 1; ALTER TABLE state DROP COLUMN time;
             ALTER TABLE key_values DROP COLUMN checksum; ALTER TABLE sessions DROP COLUMN checksum;
             ALTER TABLE state DROP COLUMN rows_hash; ALTER TABLE state DROP COLUMN stamp; ALTER TABLE state DROP COLUMN is_copy; DROP TABLE configurations;
-            DROP TABLE replicated_settings; ALTER TABLE migrations DROP COLUMN release;
+            DROP TABLE absent_keys; DROP TABLE replicated_settings; ALTER TABLE migrations DROP COLUMN release;
             DELETE FROM migrations WHERE number > 1; PRAGMA user_version = 1;
             """)
         try replicas.open(recorder).close()
         #expect(try shell(replicas.tablePath(), sums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "12\n12")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "13\n13")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {

@@ -18,6 +18,8 @@ typedef struct {
     void *owner;
     /// `redis.call`. Returns the reply in RESP, which stays valid until the next call.
     ScriptBytes (*call)(void *owner, const ScriptBytes *arguments, size_t count, int respVersion);
+    /// `redis.acl_check_cmd`. 1 if the user may send the command, 0 if not, -1 for an unknown command, -2 for wrong arguments.
+    int (*mayCall)(void *owner, const ScriptBytes *arguments, size_t count);
     void (*log)(void *owner, int level, ScriptBytes text);
     /// Writes 40 hexadecimal digits.
     void (*hash)(void *owner, ScriptBytes text, char *digits);

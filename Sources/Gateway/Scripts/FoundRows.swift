@@ -54,7 +54,6 @@ final class FoundRows: ReadableRows {
         return collection
     }
 
-    /// Whether the collection has changed since its row was read shows when the log has the procedure's effects.
     func element(at place: [UInt8], of collection: UInt64) throws -> [UInt8]? {
         try elements(in: ElementRange(from: place, to: place + [0]), of: collection, limit: 1).first?.value
     }

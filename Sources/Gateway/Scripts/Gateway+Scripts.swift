@@ -1,4 +1,5 @@
 import KeyValue
+import NIOCore
 package import Paxos
 import Synchronization
 
@@ -26,7 +27,26 @@ extension Gateway {
 
     /// Tells nodes that have just come what scripts there are.
     package func streamsChanged(with nodes: [NodeID]) {
-        if !connectedNodes.isSuperset(of: nodes) { for source in shared.scripts.withLock({ $0.all }) { broadcast(.script(source)) } }
+        if !connectedNodes.isSuperset(of: nodes) { shareScripts() }
         connectedNodes = Set(nodes)
+    }
+
+    /// Also to be called for each new connection to a node. After a quick restart its streams have never counted as lost.
+    package func shareScripts() {
+        let isSharing = !unsharedScripts.isEmpty
+        unsharedScripts = shared.scripts.withLock { $0.hashes }[...]
+        if !isSharing { shareSomeScripts() }
+    }
+
+    /// All at once would fill the queues to other nodes, which then drop the rest.
+    private func shareSomeScripts() {
+        var room = 1 << 20
+        while room > 0, let hash = unsharedScripts.popFirst() {
+            guard let source = script(of: hash) else { continue }
+            broadcast(.script(source))
+            room -= source.count + hash.count
+        }
+        guard !unsharedScripts.isEmpty else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in shareSomeScripts() }
     }
 }

@@ -79,5 +79,6 @@ private final class LoadingCaller: ScriptCaller {
 
     var shouldStop: Bool { thread.now > endsAt }
     func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8] { Array("-ERR no command can be called here\r\n".utf8) }
+    func mayCall(_ arguments: [[UInt8]]) -> CallRight { .denied }
     func log(level: Int, _ text: String) { write("function library: \(text)") }
 }

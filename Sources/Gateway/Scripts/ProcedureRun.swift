@@ -88,8 +88,9 @@ final class ProcedureRun {
 
     private func areUnchanged(_ watched: [WatchedKey]) throws(RowsUnavailable) -> Bool {
         guard !watched.isEmpty else { return true }
-        let outcome = try source.answer(.modifiedSlots(keys: watched.map(\.key)))
-        return outcome == .integers(watched.map { Int64(clamping: $0.modifiedSlot) })
+        guard case .integers(let versions) = try source.answer(.modifiedSlots(keys: watched.map(\.key))), versions.count == watched.count
+        else { throw RowsUnavailable() }
+        return zip(watched, versions).allSatisfy { $0.isUnchanged(UInt64(clamping: $1 ?? 0)) }
     }
 
     // MARK: - Requests
@@ -131,13 +132,12 @@ final class ProcedureRun {
             guard case .query(let query) = read else { throw .notAllowed }
             reply.write(.outcome(try outcome(of: query)), in: form, as: version)
         case .query(.scan(let cursor, let count, let pattern, _, let kind, let database), let form):
-            let page = Query.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database)
-            reply.write(.outcome(try answerOfAll(page)), in: form, as: version)
+            let (next, keys) = try page(of: ListedKeys(pattern: pattern, kind: kind, database: database), after: cursor, count: count)
+            reply.write(.outcome(.page(next: next, keys: keys)), in: form, as: version)
         case .query(.count(_, let database), let form):
-            let stored = rows.isAnew ? 0 : try storedSizes()[Int(database.number)]
-            reply.write(.outcome(.integer(max(0, stored + rows.added(to: database)))), in: form, as: version)
+            reply.write(.outcome(.integer(try sizes()[database] ?? 0)), in: form, as: version)
         case .query(.randomKey(_, let database), let form):
-            reply.write(.outcome(try answerOfAll(.randomKey(seed: engine.parser.random(), in: database))), in: form, as: version)
+            reply.write(.outcome(.value(try randomKey(seed: engine.parser.random(), in: database))), in: form, as: version)
         case .keys(let pattern, let database): reply.write(.array(try allKeys(pattern, in: database).map { .bulk($0) }), as: version)
         case nil: reply.write(try answer(command, arguments), as: version)
         default: throw .notAllowed
@@ -151,7 +151,7 @@ final class ProcedureRun {
         var staged = mutation
         if case .deleteDatabase(let database) = mutation {
             // The rows that are staged here do not know which others there are.
-            guard try storedSizes().enumerated().allSatisfy({ $0.element == 0 || $0.offset == Int(database.number) }) else {
+            guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }) else {
                 throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
             }
             staged = .deleteAll
@@ -238,23 +238,45 @@ final class ProcedureRun {
         return try reading { try source.answer(query) }
     }
 
-    /// How many keys each database has, without what has been changed here.
-    private func storedSizes() throws(RequestError) -> [Int64] {
-        guard case .integers(let sizes) = try answerOfAll(.databaseSizes), sizes.count == Database.count else { throw .notAllowed }
-        return sizes.map { $0 ?? 0 }
+    /// How many keys each database has.
+    private func sizes() throws(RequestError) -> [Database: Int64] {
+        guard case .integers(let stored) = try answerOfAll(.databaseSizes) else { throw .notAllowed }
+        var sizes: [Database: Int64] = [:]
+        for (number, size) in stored.enumerated() {
+            guard let database = Database(Int64(number)) else { break }
+            sizes[database] = max(0, (rows.isAnew ? 0 : size ?? 0) + rows.added(to: database))
+        }
+        return sizes
     }
 
-    private func allKeys(_ pattern: [UInt8], in database: Database) throws(RequestError) -> [[UInt8]] {
+    private func page(of listed: ListedKeys, after cursor: UInt64, count: Int) throws(RequestError) -> (next: UInt64, keys: [[UInt8]]) {
+        let scan = Query.scan(after: cursor, count: count, pattern: listed.pattern, kind: listed.kind, in: listed.database)
+        guard case .page(let next, let stored) = rows.isAnew ? .page(next: 0, keys: []) : try answerOfAll(scan) else { throw .notAllowed }
+        return (next, try reading { try listed.page(stored, isLast: next == 0, in: rows, over: found) })
+    }
+
+    /// Stops at the first page that brings the keys to `enough`.
+    private func allKeys(_ pattern: [UInt8]?, in database: Database, enough: Int = .max) throws(RequestError) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         var next: UInt64 = 0
         repeat {
-            guard case .page(let following, let page) = try answerOfAll(.scan(after: next, count: 1000, pattern: pattern, in: database))
-            else { break }
-            keys += page
-            next = following
+            let page = try page(of: ListedKeys(pattern: pattern, kind: nil, database: database), after: next, count: 1000)
+            keys += page.keys
+            next = page.next
             guard keys.count <= engine.parser.limits.keysReplyMax else { throw RequestError("ERR too many keys: use SCAN") }
-        } while next != 0 && !shouldStop
+        } while next != 0 && keys.count < enough && !shouldStop
         return keys
+    }
+
+    /// The table draws among its own keys. If that one is gone, or there is none, one of the first that are left is taken.
+    private func randomKey(seed: UInt64, in database: Database) throws(RequestError) -> [UInt8]? {
+        if case .value(let name?) = try answerOfAll(.randomKey(seed: seed, in: database)),
+            try reading({ try rows.state(of: database.stored(name)) }) != nil
+        {
+            return name
+        }
+        let left = try allKeys(nil, in: database, enough: 1)
+        return left.isEmpty ? nil : left[Int(seed % UInt64(left.count))]
     }
 
     // MARK: - Scripts
@@ -340,6 +362,16 @@ extension ProcedureRun: ScriptCaller {
         if !wasDenied { engine.denied(ScriptEngine.Denial(right: denial, user: name)) }
         wasDenied = true
         throw denial.error(for: name)
+    }
+
+    func mayCall(_ arguments: [[UInt8]]) -> CallRight {
+        CopiedArguments(arguments, in: database).with { arguments in
+            guard CommandTable.find(arguments[0]) != nil else { return .unknownCommand }
+            guard let command = try? CommandTable.command(of: arguments) else { return .wrongArguments }
+            guard let name = procedure.user else { return .granted }
+            guard let user = engine.user(named: String(decoding: name, as: UTF8.self)) else { return .denied }
+            return user.denial(of: command, arguments) == nil ? .granted : .denied
+        }
     }
 
     func log(level: Int, _ text: String) { engine.log("script: \(text)") }

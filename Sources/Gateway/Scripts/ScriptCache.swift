@@ -12,7 +12,7 @@ struct ScriptCache {
     var count: Int { sources.count }
 
     /// In the order in which they came.
-    var all: [[UInt8]] { order.compactMap { sources[$0] } }
+    var hashes: [[UInt8]] { Array(order) }
 
     /// `hash` is in lower case.
     func source(of hash: [UInt8]) -> [UInt8]? { sources[hash] }

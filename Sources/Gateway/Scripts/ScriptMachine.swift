@@ -1,10 +1,20 @@
 import CLua
 import KeyValue
 
+/// The answer to `redis.acl_check_cmd`. The numbers are those of `ScriptHost.mayCall`.
+enum CallRight: Int32 {
+    case granted = 1
+    case denied = 0
+    case unknownCommand = -1
+    case wrongArguments = -2
+}
+
 /// What a script needs while it runs.
 protocol ScriptCaller: AnyObject {
     /// Carries out `redis.call`, and returns the reply in RESP.
     func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8]
+    /// Whether the script's user may send this command. It is not carried out.
+    func mayCall(_ arguments: [[UInt8]]) -> CallRight
     func log(level: Int, _ text: String)
     /// Asked every few thousand steps.
     var shouldStop: Bool { get }
@@ -115,6 +125,10 @@ final class ScriptMachine {
         let host = ScriptHost(
             owner: Unmanaged.passUnretained(self).toOpaque(),
             call: { owner, arguments, count, version in ScriptMachine.at(owner).call(arguments, count, version) },
+            mayCall: { owner, arguments, count in
+                let arguments = UnsafeBufferPointer(start: arguments, count: count).map { [UInt8]($0.bytes) }
+                return (ScriptMachine.at(owner).caller?.mayCall(arguments) ?? .denied).rawValue
+            },
             log: { owner, level, text in ScriptMachine.at(owner).caller?.log(level: Int(level), String(decoding: text.bytes, as: UTF8.self))
             },
             hash: { _, text, digits in

@@ -19,7 +19,8 @@ extension CommandKind {
             case .procedure: self = .script
             case .alone:
                 switch action {
-                case .mutation, .loadLibrary: self = .write
+                case .watch: self = .read
+                case .mutation, .execute, .loadLibrary: self = .write
                 default: self = .other
                 }
             }

@@ -21,12 +21,14 @@ package enum TransferCommand: Hashable, Sendable {
     /// Only the former shard decides what has expired, so the rows are written as if no time had passed. Release 0.2.0 went by this shard's time.
     case put(attempt: UInt64, [TransferredRow], ignoresExpiry: Bool = true)
     case libraries(attempt: UInt64, LibraryChange)
+    /// The former shard's versions for `WATCH`, as of the hand-over.
+    case absentKeys(attempt: UInt64, AbsentKeys)
     /// The shard has all keys, and serves them from now on.
     case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64)
 
     var neededLevel: UInt16 {
         switch self {
-        case .claim, .libraries, .put(_, _, ignoresExpiry: true): 3
+        case .claim, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
         case .begin, .takeBack, .handOver, .remove, .prepare, .put, .open: 2
         }
     }
@@ -103,6 +105,7 @@ extension StateMachine {
             transfers[nil] = KeyTransfer(receiver: nil, keys: keys, attempt: attempt, stage: .copying)
             return .integer(0)
         case .libraries: return .failed(.transferOutdated)
+        case .absentKeys(let attempt, _): return transfers.isCopying(attempt) ? .done : .failed(.transferOutdated)
         case .put(let attempt, let parts, let ignoresExpiry):
             guard transfers.isCopying(attempt) else { return .failed(.transferOutdated) }
             let time = rows.time
@@ -181,6 +184,7 @@ extension TransferCommand {
         case .takeBack, .handOver, .remove, .open: 25
         case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
         case .libraries(_, let change): change.byteCount + 9
+        case .absentKeys(_, let keys): keys.byteCount + 9
         }
     }
 
@@ -208,6 +212,9 @@ extension TransferCommand {
         case .libraries(let attempt, let change):
             write(9, nil, attempt)
             change.write(to: &writer)
+        case .absentKeys(let attempt, let keys):
+            write(12, nil, attempt)
+            keys.write(to: &writer)
         case .claim(let keys, let isAwaited): write(isAwaited ? 11 : 10, keys: keys)
         }
     }
@@ -228,6 +235,7 @@ extension TransferCommand {
         case 7: self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read())
         case 9: self = .libraries(attempt: try reader.read(), try LibraryChange(from: &reader))
         case 10, 11: self = .claim(try KeyBounds(from: &reader), isAwaited: number == 11)
+        case 12: self = .absentKeys(attempt: try reader.read(), try AbsentKeys(from: &reader))
         default: throw .malformed("a transfer of keys")
         }
     }

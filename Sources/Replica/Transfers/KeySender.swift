@@ -275,7 +275,16 @@ package final class KeySender {
         if !isHandedOver { return handOver() }
         if !changedKeys.isEmpty { return readChangedKeys() }
         if collections.changedCount > 0 { return readChangedElements() }
-        copyLibraries { [self] in open() }
+        copyLibraries { [self] in copyAbsentKeys { [self] in open() } }
+    }
+
+    /// Only checksums name these keys, so the receiver gets the versions of all.
+    private func copyAbsentKeys(then: @escaping () -> Void) {
+        read(.absentKeys) { [self] outcome in
+            guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return beginAgainLater() }
+            guard !absent.versions.isEmpty else { return then() }
+            tellReceiver(.transfer(.absentKeys(attempt: attempt, absent))) { _ in then() }
+        }
     }
 
     private func beginStep() {

@@ -7,6 +7,7 @@ import SQLite
 struct TableBatch: Sendable {
     let rows: RowChanges
     let sessions: SessionChanges
+    let absentKeys: [(checksum: UInt64, version: UInt64?)]
     /// All of them, if they have changed.
     let libraries: [FunctionLibrary]?
     /// The same.
@@ -25,6 +26,7 @@ struct AppliedTable: ~Copyable {
         fileprivate var recentHashes: [TableHash] = []
         fileprivate var rowsHashes: RowsHashes
         /// Those in the file.
+        fileprivate var writtenAbsentKeys: AbsentKeys
         fileprivate var writtenLibraries: FunctionLibraries
         fileprivate var writtenTransfers: KeyTransfers
         /// Applied and in no batch yet.
@@ -45,6 +47,7 @@ struct AppliedTable: ~Copyable {
     private var recentHashes: [TableHash] = []
     private var rowsHashes: RowsHashes
     /// Those that are in the file, or on their way there.
+    private var writtenAbsentKeys: AbsentKeys
     private var writtenLibraries: FunctionLibraries
     private var writtenTransfers: KeyTransfers
     private var schedule: BatchSchedule
@@ -70,7 +73,7 @@ struct AppliedTable: ~Copyable {
         let stored = StoredRows(path: path, isMapped: isRollingForward, vfs: medium.vfs)
         let memory = Memory(
             state: state, machine: machine, rows: OverlaidRows.Memory(state), rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo),
-            writtenLibraries: machine.libraries, writtenTransfers: machine.transfers)
+            writtenAbsentKeys: machine.absentKeys, writtenLibraries: machine.libraries, writtenTransfers: machine.transfers)
         self.init(path: path, memory, over: stored, limits: medium.limits, hashEvery: hashEvery)
         if isRollingForward { schedule.isStarting() }
     }
@@ -106,6 +109,7 @@ struct AppliedTable: ~Copyable {
         rows = OverlaidRows(memory.rows, over: stored, cachedBytesMax: limits.cachedBytesMax)
         recentHashes = memory.recentHashes
         rowsHashes = memory.rowsHashes
+        writtenAbsentKeys = memory.writtenAbsentKeys
         writtenLibraries = memory.writtenLibraries
         writtenTransfers = memory.writtenTransfers
     }
@@ -115,7 +119,7 @@ struct AppliedTable: ~Copyable {
         invariant(!isBatchUnderWay, "what is on its way to the file is not left behind")
         return Memory(
             state: state, machine: machine, rows: rows.memory, recentHashes: recentHashes, rowsHashes: rowsHashes,
-            writtenLibraries: writtenLibraries, writtenTransfers: writtenTransfers,
+            writtenAbsentKeys: writtenAbsentKeys, writtenLibraries: writtenLibraries, writtenTransfers: writtenTransfers,
             entryCount: schedule.entryCount,
             byteCount: schedule.byteCount)
     }
@@ -322,12 +326,14 @@ struct AppliedTable: ~Copyable {
         state.rowsHash = rows.memory.hash
         isBatchUnderWay = true
         schedule.batchTaken()
+        let absentKeys = machine.absentKeys.changes(since: writtenAbsentKeys)
+        writtenAbsentKeys = machine.absentKeys
         let libraries = machine.libraries == writtenLibraries ? nil : machine.libraries.all
         writtenLibraries = machine.libraries
         let transfers = machine.transfers == writtenTransfers ? nil : machine.transfers.all
         writtenTransfers = machine.transfers
         return TableBatch(
-            rows: rows.takeBatch(), sessions: machine.takeSessionChanges(), libraries: libraries,
+            rows: rows.takeBatch(), sessions: machine.takeSessionChanges(), absentKeys: absentKeys, libraries: libraries,
             transfers: transfers, state: state)
     }
 

@@ -37,9 +37,12 @@ package enum RowChecksum {
 
     package static func of(_ transfer: KeyTransfer) -> UInt64 { Checksum.of(transfer.bytes) }
 
+    static func of(absentKey key: UInt64, version: UInt64) -> UInt64 { Checksum.combine(Checksum.combine(0, key), version) }
+
     /// The table's hash. `rowsHash` is the sum over the rows of its keys.
     package static func of(_ machine: StateMachine, over rowsHash: UInt64) -> UInt64 {
-        let sessions = machine.sessions.records.reduce(rowsHash) { $0 &+ of($1) }
+        let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
+        let sessions = machine.sessions.records.reduce(absentKeys) { $0 &+ of($1) }
         let libraries = machine.libraries.all.reduce(sessions) { $0 &+ of($1) }
         return machine.transfers.all.reduce(libraries) { $0 &+ of($1) }
     }

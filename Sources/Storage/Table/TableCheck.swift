@@ -33,6 +33,8 @@ enum TableCheck {
         for (record, checksum) in sessions where RowChecksum.of(record) != checksum {
             problems.append("the row of session \(record.id) does not match its checksum")
         }
+        let absentKeys = try stored(path) { () throws(SQLiteError) in try AbsentKeyRows.rows(connection) }
+        if absentKeys == nil { problems.append(AbsentKeyRows.damage) }
         let libraries = try stored(path) { () throws(SQLiteError) in try LibraryRows.rows(connection) }
         if libraries.contains(where: { !$0.isSound }) { problems.append("a function library does not match its checksum") }
         let transfers = try stored(path) { () throws(SQLiteError) in try TransferRows.rows(connection) }

@@ -104,10 +104,12 @@ struct TableFile: ~Copyable {
     /// What the file has beside the rows.
     func machine() throws(StorageError) -> StateMachine {
         let records = try SessionRows.read(connection, path)
+        let absentKeys = try AbsentKeyRows.read(connection, path)
         let libraries = try LibraryRows.read(connection, path)
         let transfers = try TransferRows.read(connection, path)
         do throws(CodingError) {
-            return StateMachine(sessions: try Sessions(records: records), libraries: libraries, transfers: transfers)
+            return StateMachine(
+                sessions: try Sessions(records: records), libraries: libraries, transfers: transfers, absentKeys: absentKeys)
         } catch {
             throw StorageError(.damaged, "\(path): the sessions can't be read: \(error)")
         }
@@ -154,6 +156,7 @@ struct TableFile: ~Copyable {
             let transaction = try connection.begin()
             try rows.write(batch.rows, connection)
             try sessions.write(batch.sessions)
+            try AbsentKeyRows.write(batch.absentKeys, connection)
             if let libraries = batch.libraries { try LibraryRows.write(libraries, connection) }
             if let transfers = batch.transfers { try TransferRows.write(transfers, connection) }
             try batch.state.update(with: updateState)

@@ -1,0 +1,74 @@
+internal import DequeModule
+internal import KeyValue
+internal import Paxos
+
+/// Keeps a leader's other writes out of the log while procedures run exclusively. It only helps them to get through: the conditions of their
+/// effects are what makes them safe.
+struct WriteHold {
+    /// For so long procedures follow each other before the writes that wait get into the log.
+    private static let slice = TimeSpan.milliseconds(5)
+
+    private let replica: Replica
+    private let timeMax: TimeSpan
+    /// When the writes go on at the latest. A script may hang, or wait for those of other shards.
+    private(set) var deadline = Instant.distantFuture
+    /// Since when the table has had everything that was let through.
+    private var drainedAt: Instant?
+
+    init(_ replica: Replica, timeMax: TimeSpan) {
+        self.replica = replica
+        self.timeMax = timeMax
+    }
+
+    /// Begins to hold writes back, or goes on with it. Returns whether a procedure can run now. `areEffectsApplied` concerns those of
+    /// earlier procedures.
+    mutating func acquire(areEffectsApplied: Bool, at now: Instant) -> Bool {
+        if let drainedAt, now >= drainedAt + Self.slice {
+            if replica.hasHeldProposals { release() } else { beginSlice(at: now) }
+        }
+        if replica.admittedCount == nil {
+            replica.admittedCount = replica.proposals.count
+            deadline = now + timeMax
+        }
+        if drainedAt == nil, areEffectsApplied, replica.isDrained { beginSlice(at: now) }
+        return drainedAt != nil
+    }
+
+    private mutating func beginSlice(at now: Instant) {
+        drainedAt = now
+        deadline = now + timeMax
+    }
+
+    mutating func release() {
+        guard replica.admittedCount != nil else { return }
+        replica.admittedCount = nil
+        drainedAt = nil
+        deadline = .distantFuture
+        replica.timing.requestTurn()
+    }
+}
+
+extension Replica {
+    fileprivate var hasHeldProposals: Bool { admittedCount.map { proposals.count > $0 } ?? false }
+
+    /// Whether a read of the table sees every command that is not held back.
+    fileprivate var isDrained: Bool {
+        admittedCount == 0 && status.isReadable && !status.hasOpenProposals && status.chosenUpTo <= handedUpTo
+    }
+
+    /// A procedure's effects pass the writes that are held back, but no command of their own session.
+    func enqueue(_ proposal: Proposal, isEffects: Bool) {
+        proposalBytes += proposal.command.count
+        guard isEffects, let admitted = admittedCount else { return proposals.append(proposal) }
+        let behindOwn = proposals.lastIndex { $0.session == proposal.session }.map { $0 + 1 } ?? 0
+        let index = min(max(admitted, behindOwn), proposals.count)
+        proposals.insert(proposal, at: index)
+        admittedCount = index + 1
+    }
+
+    /// Reads this replica's table as of the log's time, without a proof of leadership.
+    func readAtLogTime(_ query: Query, for reader: Reader) {
+        handOverReads()
+        reads.repeatNow(query, ReadQueue.Read(reader: reader, arrivedAt: timing.now, ballot: nil), table, at: ReadTime())
+    }
+}

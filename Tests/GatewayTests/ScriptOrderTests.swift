@@ -1,0 +1,77 @@
+import Gateway
+import KeyValue
+import Replica
+import Testing
+
+/// What a script sees of all keys and of its user's rights.
+@Suite struct ScriptViewTests {
+    @Test(arguments: [
+        ("redis.call('DEL', 'a') redis.call('SET', 'b', 1) return redis.call('KEYS', '*')", "*2\r\n$4\r\ntext\r\n$1\r\nb\r\n"),
+        ("redis.call('INCR', 'a') return redis.call('SCAN', 0)[2]", "*2\r\n$1\r\na\r\n$4\r\ntext\r\n"),
+        ("redis.call('SET', 'b', 1) redis.call('SET', 'c', 1) return redis.call('KEYS', '[ac]')[2]", "$1\r\nc\r\n"),
+        ("redis.call('FLUSHALL') redis.call('SADD', 'a', 1) return redis.call('SCAN', 0, 'TYPE', 'set')[2]", "*1\r\n$1\r\na\r\n"),
+        ("redis.call('DEL', 'a', 'text') redis.call('SET', 'b', 1) return redis.call('RANDOMKEY')", "$1\r\nb\r\n"),
+        ("redis.call('DEL', 'a', 'text') return redis.call('RANDOMKEY')", "$-1\r\n"),
+    ])
+    func listsOfKeysShowTheScriptsOwnWrites(script: String, reply: String) throws {
+        #expect(try ScriptShard().evaluate(script).reply == reply)
+    }
+
+    @Test func flushingOneDatabaseDoesNotHideWhatTheScriptWroteToAnother() throws {
+        let script = "redis.call('SELECT', 1) redis.call('SET', 'b', 1) redis.call('SELECT', 0) return redis.pcall('FLUSHDB')"
+        #expect(try ScriptShard().evaluate(script).reply.hasPrefix("-ERR a script can't empty one database"))
+    }
+
+    @Test(arguments: [
+        ("'GET', 'a'", ":1\r\n"), ("'GET', 'text'", "$-1\r\n"), ("'DEL', 'a'", "$-1\r\n"),
+        ("'NOTHING'", "-ERR Invalid command passed to redis.acl_check_cmd()"), ("'GET'", "-ERR Wrong number of args"),
+        ("", "-ERR Please specify at least one argument"), ("'GET', {}", "-ERR Lua redis lib command arguments must be"),
+    ])
+    func aScriptCanAskForItsUsersRights(command: String, reply: String) throws {
+        let shard = try ScriptShard()
+        shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { _ in Issue.record("a question is no denial") }
+        let requests = [["EVAL", "return redis.acl_check_cmd(\(command))", "0"].map { Array($0.utf8) }]
+        #expect(try shard.reply(try shard.run(Procedure(requests: requests, keys: [], user: Array("a".utf8)))).hasPrefix(reply))
+    }
+}
+
+/// What a client's node does before it sends scripts and transactions.
+@Suite struct ScriptOrderTests {
+    @Test(arguments: [["FCALL", "f"], ["FCALL_RO", "f"], ["EVAL", "return 1"]])
+    func aLongKeyIsRefused(words: [String]) throws {
+        let client = try TestClient()
+        let key = String(repeating: "k", count: 70_000)
+        #expect(try client.ask(words[0], words[1], "2", "a", key).hasPrefix("-ERR key of 70000 bytes"))
+        _ = try client.ask("MULTI")
+        #expect(try client.ask(words[0], words[1], "1", key).hasPrefix("-ERR key of 70000 bytes"))
+        #expect(try client.ask("EXEC").hasPrefix("-EXECABORT"))
+        #expect(client.service.requests.isEmpty)
+    }
+
+    @Test func watchedKeysDecideOnTheShardOfATransactionWithAScript() throws {
+        let client = try TestClient()
+        try client.send(request("WATCH", "lock") + request("MULTI") + request("EVAL", "return 1", "1", "x") + request("EXEC"))
+        guard case .command(let command)? = client.service.requests.last else { return #expect(Bool(false), "no command was sent") }
+        #expect(command.keys.all == [Array("x".utf8), Array("lock".utf8)])
+    }
+
+    @Test func aReadWaitsForTheWatchBeforeIt() throws {
+        let client = try TestClient()
+        client.service.answersAtOnce = false
+        try client.send(request("WATCH", "a") + request("GET", "a"))
+        #expect(client.service.waitingCount == 1)
+    }
+
+    @Test func aTransactionThatOnlyReadsKeepsItsOrderWithWrites() throws {
+        let client = try TestClient()
+        client.service.answersAtOnce = false
+        try client.send(request("SET", "a", "1") + request("MULTI") + request("GET", "a") + request("EXEC") + request("SET", "a", "2"))
+        var replies = ""
+        for _ in 0..<3 {
+            try #require(client.service.waitingCount == 1)
+            client.service.answer()
+            replies += try client.received()
+        }
+        #expect(replies == "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n$1\r\n1\r\n+OK\r\n")
+    }
+}

@@ -1,0 +1,235 @@
+import KeyValue
+import Paxos
+import Replica
+import Testing
+
+private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
+
+private func set(_ key: String, _ value: String) -> Mutation {
+    .set(key: bytes(key), value: bytes(value), condition: .always, returnsPrevious: false)
+}
+
+private func push(_ key: String) -> Mutation { .collection(CollectionCommand(.listPush, [bytes(key)], numbers: [1], items: [[1]])) }
+
+/// A leader whose scripts the test plays, one read at a time.
+private final class Leader: ProcedurePort {
+    final class Run {
+        let name: String
+        let time: UInt64
+        let rows: any ProcedureRows
+        let completion: (ProcedureResult?) -> Void
+        var expected: [ExpectedRow] = []
+
+        init(name: String, time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
+            (self.name, self.time, self.rows, self.completion) = (name, time, rows, completion)
+        }
+    }
+
+    let shard: LoneShard
+    private(set) var current: Run?
+    /// The names of the commands that have their outcomes, in that order.
+    private(set) var answered: [String] = []
+
+    init(supportedLevel: FeatureLevel = .newest) throws {
+        shard = try LoneShard(supportedLevel: supportedLevel)
+        shard.procedurePort = self
+        shard.run()
+    }
+
+    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
+        current = Run(name: String(decoding: procedure.requests[0][0], as: UTF8.self), time: time, rows: rows, completion: completion)
+    }
+
+    func settle() { shard.run(for: .milliseconds(20)) }
+
+    func send(_ name: String, _ mutation: Mutation) {
+        shard.server.execute(.mutation(mutation), isLocal: false) { [unowned self] in if case .outcome = $0 { answered.append(name) } }
+        settle()
+    }
+
+    func sendScript(_ name: String, key: String) { send(name, .procedure(Procedure(requests: [[bytes(name)]], keys: [bytes(key)]))) }
+
+    func ask(_ command: Command) -> Outcome? {
+        var outcome: Outcome?
+        shard.server.execute(command, isLocal: false) { if case .outcome(let found) = $0 { outcome = found } }
+        settle()
+        return outcome
+    }
+
+    /// Nil if the script gets no answer.
+    @discardableResult func find(_ key: String) -> [FoundRow?]? {
+        var found: [FoundRow?]?
+        current?.rows.find([bytes(key)]) { found = $0 }
+        settle()
+        for row in found ?? [] { current?.expected.append(ExpectedRow(key: bytes(key), content: row?.content, expiresAt: row?.expiresAt)) }
+        return found
+    }
+
+    func answer(_ query: Query) -> Outcome? {
+        var outcome: Outcome?
+        current?.rows.answer(query) { outcome = $0 }
+        settle()
+        return outcome
+    }
+
+    func finish(_ mutations: Mutation...) {
+        guard let run = current.take() else { return }
+        let effects = Transaction(conditions: [], expected: run.expected, commands: mutations.map { .mutation($0) }, reply: [1])
+        run.completion(ProcedureResult(transaction: effects, written: [], deletesAll: false))
+        settle()
+    }
+
+    /// What the engine does once a read has got no answer.
+    func giveUp() {
+        current.take()?.completion(nil)
+        settle()
+    }
+
+    /// Leaves the script `again`, for the key `k`, in its exclusive run.
+    func provokeConflict() {
+        sendScript("again", key: "k")
+        find("k")
+        send("first", set("k", "1"))
+        finish(set("k", "lost"))
+    }
+}
+
+@Suite struct ScriptIsolationTests {
+    private func elements(of found: [FoundRow?]?) throws -> Query {
+        var id: UInt64?
+        if case .collection(let collection)? = found?.first??.content { id = collection.id }
+        return .elements(of: try #require(id), ElementRange(from: [0], to: [255]), limit: 10)
+    }
+
+    @Test func aScriptGetsNoElementsThatDoNotFitTheRowWhichItHasRead() throws {
+        let leader = try Leader()
+        leader.send("push", push("list"))
+        leader.sendScript("script", key: "list")
+        let all = try elements(of: leader.find("list"))
+        let before = try #require(leader.answer(all))
+        leader.send("push", push("list"))
+        #expect(leader.answer(all) == nil)
+        leader.giveUp()
+        #expect(leader.current?.name == "script")
+        #expect(try #require(leader.answer(try elements(of: leader.find("list")))) != before)
+    }
+
+    @Test func aScriptGetsNoRowsOfTwoStates() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "a")
+        leader.find("a")
+        leader.send("other", set("c", "1"))
+        #expect(leader.find("c") != nil)
+        leader.send("both", .setMany(pairs: ["a", "b"].map { Mutation.Pair(key: bytes($0), value: [1]) }))
+        #expect(leader.find("b") == nil)
+    }
+
+    @Test(arguments: [FeatureLevel.replicatedSettings, .third])
+    func afterAConflictOtherWritesWaitForTheScript(level: FeatureLevel) throws {
+        let leader = try Leader(supportedLevel: level)
+        leader.provokeConflict()
+        leader.find("k")
+        leader.send("second", .append(key: bytes("k"), value: bytes("3")))
+        #expect(leader.answered == ["first"])
+        #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")), "reads go on")
+        leader.finish(set("k", "2"))
+        #expect(leader.answered == ["first", "again", "second"])
+        #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("23")))
+    }
+
+    @Test func writesDoNotWaitForAScriptThatHangs() throws {
+        let leader = try Leader()
+        leader.provokeConflict()
+        leader.send("second", set("other", "1"))
+        #expect(leader.answered == ["first"])
+        leader.shard.run(for: .milliseconds(2_600))
+        #expect(leader.answered == ["first", "second"])
+    }
+
+    @Test func writesGetThroughBetweenExclusiveScripts() throws {
+        let leader = try Leader()
+        leader.provokeConflict()
+        leader.sendScript("next", key: "k")
+        leader.send("second", set("other", "1"))
+        leader.finish()
+        #expect(leader.current?.name == "next")
+        #expect(leader.answered == ["first", "again", "second"])
+    }
+
+    @Test func scriptsKeepTheirOrderAfterAConflict() throws {
+        let leader = try Leader()
+        leader.sendScript("one", key: "k")
+        leader.sendScript("two", key: "unrelated")
+        leader.find("k")
+        leader.send("plain", set("k", "1"))
+        for _ in 0..<10 {
+            guard let name = leader.current?.name else { break }
+            leader.finish(.append(key: bytes("order"), value: bytes(name)))
+        }
+        #expect(leader.answered == ["plain", "one", "two"])
+        #expect(leader.ask(.query(.get(key: bytes("order")))) == .value(bytes("onetwo")))
+    }
+
+    @Test func aScriptListsKeysOnlyWhileNoOtherCommandMakesOne() throws {
+        let leader = try Leader()
+        let scan = Query.scan(after: 0, count: 10, pattern: nil)
+        leader.send("a", set("a", "1"))
+        leader.sendScript("script", key: "k")
+        #expect(leader.answer(scan) == nil)
+        leader.giveUp()
+        #expect(leader.answer(scan) == .page(next: 0, keys: [bytes("a")]))
+        leader.send("b", set("b", "1"))
+        #expect(leader.answer(.count) == .integer(1))
+        leader.finish()
+        #expect(leader.answered == ["a", "script", "b"])
+    }
+
+    @Test func keysThatAScriptHasListedAreCheckedWhenItIsApplied() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k")
+        _ = leader.answer(.count)
+        leader.giveUp()
+        #expect(leader.answer(.count) == .integer(0))
+        leader.send("late", set("b", "1"))
+        leader.shard.run(for: .milliseconds(2_600))
+        leader.finish(set("k", "first"))
+        #expect(leader.answered == ["late"])
+        #expect(leader.answer(.count) == .integer(1))
+    }
+
+    @Test func effectsAreAppliedAsOfTheScriptsTime() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "stream")
+        let time = try #require(leader.current?.time)
+        leader.find("stream")
+        leader.send("later", .expire(key: bytes("other"), .milliseconds(1), condition: .always))
+        leader.finish(.collection(CollectionCommand(.streamAdd, [bytes("stream")], items: [[1], [2]])))
+        #expect(leader.ask(.query(.collection(CollectionCommand(.streamLast, [bytes("stream")])))) == .integers([Int64(time), 0]))
+    }
+
+    @Test func aScriptThatOutlivesItsReplicaGetsNoRows() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k")
+        let run = try #require(leader.current)
+        var refusedCount = 0
+        run.rows.find([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
+        leader.shard.removeServer()
+        #expect(refusedCount == 1, "the read that was under way")
+        run.rows.find([bytes("k")]) { if $0 == nil { refusedCount += 1 } }
+        #expect(refusedCount == 2)
+        run.completion(nil)
+    }
+
+    @Test(arguments: [(FeatureLevel.replicatedSettings, false), (FeatureLevel.third, true)])
+    func watchSeesThatAnAbsentKeyWasSetAndDeleted(level: FeatureLevel, isSeen: Bool) throws {
+        let leader = try Leader(supportedLevel: level)
+        var version: Int64?
+        if case .integers(let versions)? = leader.ask(.query(.modifiedSlots(keys: [bytes("k")]))) { version = versions[0] }
+        let watched = WatchedKey(key: bytes("k"), modifiedSlot: UInt64(try #require(version)))
+        let exec = Command.mutation(.transaction(Transaction(conditions: [watched], commands: [.mutation(.delete(keys: [[1]]))])))
+        #expect(leader.ask(exec) == .transaction([.integer(0)]))
+        leader.send("set", set("k", "5"))
+        leader.send("delete", .delete(keys: [bytes("k")]))
+        #expect((leader.ask(exec) == .transaction(nil)) == isSeen)
+    }
+}
