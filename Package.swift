@@ -100,12 +100,13 @@ let package = Package(
         library("Linearizability"),
         library("Fuzzing", ["Randomness"]),
         library("FaultVFS", ["Randomness", "CSQLite"]),
+        .target(name: "CFiber"),
         library(
             "Simulator",
             [
                 "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Transport", "SQLite", "Storage", "FaultVFS", "Linearizability",
-                "Randomness", "Hashing",
-                nioCore,
+                "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber",
+                nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
         library("Explorer", ["Paxos", "KeyValue"]),

@@ -25,5 +25,8 @@ package struct ReferenceTable: Hashable, Sendable {
 
     package func answer(_ query: Query, at time: UInt64 = 0) throws -> Outcome { try machine.answer(query, from: rows, at: time) }
 
+    /// A table that is restored from a backup has no sessions.
+    package mutating func forgetSessions() { machine.forgetSessions() }
+
     package mutating func takeSessionChanges() -> SessionChanges { machine.takeSessionChanges() }
 }

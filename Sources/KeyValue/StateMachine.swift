@@ -65,6 +65,8 @@ package struct StateMachine: Hashable, Sendable {
     /// The sessions that changed since the last call. They have to be written in the same transaction as the rows.
     package mutating func takeSessionChanges() -> SessionChanges { sessions.takeChanges() }
 
+    mutating func forgetSessions() { sessions = Sessions() }
+
     /// Only for a command that may be part of a transaction.
     package func perform(_ mutation: Mutation, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
         do { return try performKnown(mutation, slot: slot, on: &rows) } catch is WrongKind { return .failed(.wrongKind) }

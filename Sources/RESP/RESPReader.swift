@@ -1,6 +1,6 @@
 /// Parses replies from bytes as they arrive.
 package struct RESPReader {
-    private static let depthMax = 4
+    private static let depthMax = 8
     private static let countMax = 1 << 16
     package static let bulkBytesMax = 16 << 20
 

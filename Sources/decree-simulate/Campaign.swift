@@ -41,6 +41,12 @@ struct Campaign {
               acknowledged: \(sum.commandLines.joined(separator: ", "))
               faults: \(sum.faultLines.joined(separator: ", "))
             """)
+        guard sum.pairs.metCount > 0 else { return }
+        print("\(sum.pairs.metCount) of \(FeaturePairs.pairCount) pairs of features have met\(runs > 1 ? ", each in so many runs" : ""):")
+        for line in sum.pairs.metLines(counts: runs > 1) { print("  " + line) }
+        guard runs > 1 else { return }
+        print("never met:")
+        for line in sum.pairs.neverMetLines { print("  " + line) }
     }
 
     private func rounded(_ number: Double) -> String { String((number * 100).rounded() / 100) }

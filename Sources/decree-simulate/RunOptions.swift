@@ -16,6 +16,8 @@ struct RunOptions: ParsableArguments {
     var withoutCommands: NameList?
     @Option(help: "At most so many clients at each node; without it, the seed decides.") var clients: Int?
     @Option(help: "So long the cluster is under load and faults; without it, the seed decides.") var loadMilliseconds: Int?
+    @Flag(help: "Whole nodes: clients speak RESP and send scripts, and an operator splits, moves and restores shards.")
+    var wholeNode = false
     @Flag(help: "Shards have witnesses; without it, the seed decides.") var witnesses = false
     @Flag(help: "No datagram is lost, doubled or spoiled but by a strike.") var withoutNoise = false
     @Flag(help: "No bounds of the production code that the seed draws.") var usualLimits = false
@@ -33,6 +35,8 @@ struct RunOptions: ParsableArguments {
             throw ValidationError("--fault, --fault-node and --fault-call go together")
         }
         if let faultNode, !(1...(nodes ?? 3)).contains(faultNode) { throw ValidationError("--fault-node is 1 to the number of nodes") }
+        if wholeNode, scenario != nil || fault != nil { throw ValidationError("--whole-node goes with neither --scenario nor --fault") }
+        if wholeNode, nodes ?? 3 < 3 { throw ValidationError("--whole-node needs 3 nodes or more") }
         if let clients, clients < 0 { throw ValidationError("--clients is 0 or more") }
         if let loadMilliseconds, loadMilliseconds < 0 { throw ValidationError("--load-milliseconds is 0 or more") }
         try check(withoutFaults, "--without-faults", SimulationOmissions.faultNames)
@@ -57,6 +61,7 @@ struct RunOptions: ParsableArguments {
         options.omissions.noise = withoutNoise
         options.omissions.smallLimits = usualLimits
         options.scenario = scenario
+        options.isWholeNode = wholeNode
         options.forcesWitnesses = witnesses
         if let fault, let faultNode, let faultCall { options.planned = PlannedFault(node: faultNode, call: faultCall, kind: fault) }
         return options

@@ -7,7 +7,17 @@ package struct ChosenLog: Sendable {
     package private(set) var entries: [Entry?] = []
     private var replay = LogReplay()
 
+    /// The slot of the backup from which the group was restored.
+    private(set) var origin = Slot.none
+
     package init() {}
+
+    /// A restored group goes on behind `origin`, without the sessions of the former one.
+    mutating func restore(at origin: Slot) {
+        entries = Array(entries.prefix(Int(origin.rawValue)))
+        self.origin = origin
+        replay = LogReplay(origin: origin)
+    }
 
     /// Records an applied entry. Returns a problem if another replica, or this one before a restart, applied a different value in that
     /// slot.

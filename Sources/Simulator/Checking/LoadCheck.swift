@@ -1,3 +1,4 @@
+import Gateway
 import Paxos
 import Replica
 
@@ -6,12 +7,13 @@ struct LoadCheck {
     private let limits: Paxos.Settings
     private let shard: ShardLimits
     /// No client writes a larger entry.
-    private static let entryBytesMax = 16 << 10
+    private let entryBytesMax: Int
     private static let entryBytesMin = 32
 
     init(_ limits: SimulationLimits) {
         self.limits = limits.group
         shard = limits.shard
+        entryBytesMax = limits.gateway == SimulationLimits().gateway ? 16 << 10 : limits.messageBytesMax
     }
 
     /// Holds at the end of each turn.
@@ -28,7 +30,7 @@ struct LoadCheck {
         bound("writes of clients", load.writes, shard.writesMax + 1)
         bound("reads of clients", load.queries, shard.queriesMax)
         let group = load.group
-        let message = max(limits.messageBytesMax, Self.entryBytesMax)
+        let message = max(limits.messageBytesMax, entryBytesMax)
         // The replica forgets applied entries while there are too many, or too many bytes, until only entries that are not applied remain.
         bound("applied entries in memory", group.retained, limits.retainedEntriesMax)
         if group.unapplied + group.open == 0 { bound("bytes of applied entries in memory", group.logBytes, limits.retainedBytesMax) }

@@ -14,12 +14,18 @@ struct LogReplay: Sendable {
     /// For each mutation's name, the slots in which it took effect.
     private(set) var effects: [String: [Slot]] = [:]
 
+    /// Sessions end at this slot.
+    private let origin: Slot
+
+    init(origin: Slot = .none) { self.origin = origin }
+
     mutating func apply(_ entry: Entry) throws {
         upTo = upTo.next
         if let (command, hasTakenEffect) = try Self.apply(entry, at: upTo, to: &table), hasTakenEffect {
             effective.append(command)
             if let name = command.mutation.effectName { effects[name, default: []].append(upTo) }
         }
+        if upTo == origin { table.forgetSessions() }
         if upTo.rawValue % UInt64(Self.snapshotInterval) == 0 { snapshots.append(table) }
     }
 
@@ -30,6 +36,7 @@ struct LogReplay: Sendable {
         var reference = snapshots[place]
         for index in place * Self.snapshotInterval..<Int(slot.rawValue) {
             if let entry = entries[index] { _ = try Self.apply(entry, at: Slot(UInt64(index + 1)), to: &reference) }
+            if index + 1 == origin.rawValue { reference.forgetSessions() }
         }
         return reference
     }

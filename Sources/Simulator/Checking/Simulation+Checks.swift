@@ -26,20 +26,31 @@ extension Simulation {
 
     /// Nobody has written for longer than any value lives. By a time that was ahead once, it lives longer.
     private func expiryProblems(ofShard ordinal: Int) -> [String] {
-        guard !options.changesMembers || clocksAreRightUntil == .distantFuture else { return [] }
+        guard !options.changesMembers && !options.isWholeNode || clocksAreRightUntil == .distantFuture else { return [] }
         let last = Slot(UInt64(chosen[ordinal].entries.count))
         guard let table = try? chosen[ordinal].reference(through: last) else { return [] }
         let left = table.rows.rows.filter { $0.expiresAt != nil }.map { String(decoding: $0.key, as: UTF8.self) }
         return left.isEmpty ? [] : ["expiry: \(left.joined(separator: ", ")) has not been deleted"]
     }
 
-    /// While a node still runs the first release, no entry may raise the feature level, because that node could not apply what follows.
+    /// While a node still runs a former release, no entry may raise the feature level beyond it, because that node could not apply what follows.
     func levelProblem(_ entries: [SlottedEntry]) -> String? {
         guard let old = nodes.first(where: { !$0.isUpgraded }) else { return nil }
         for row in entries {
-            if case .settings(let settings) = row.entry.content {
-                return "levels: slot \(row.slot) raises the level to \(settings.level), and \(old.id) runs the first release"
+            if case .settings(let settings) = row.entry.content, settings.level > old.supportedLevel {
+                return
+                    "levels: slot \(row.slot) raises the level to \(settings.level), and \(old.id) runs release \(old.supportedLevel.release)"
             }
+        }
+        return nil
+    }
+
+    /// No request of a client may become an entry that a message can't carry. Rows that move have a bound of their own, which no run scales down.
+    func sizeProblem(_ entries: [SlottedEntry]) -> String? {
+        for row in entries {
+            guard case .command(let bytes) = row.entry.content, bytes.count > limits.messageBytesMax else { continue }
+            if case .transfer? = try? SessionCommand(bytes: bytes).mutation { continue }
+            return "bounds: the entry of slot \(row.slot) has \(bytes.count) bytes, and a message carries \(limits.messageBytesMax)"
         }
         return nil
     }
@@ -47,7 +58,7 @@ extension Simulation {
     private func checkLevels() {
         guard !nodes.contains(where: \.isOut) else { return }
         for node in nodes {
-            for shard in node.life?.shards ?? [] {
+            for shard in node.life?.replicas ?? [] {
                 let report = shard.server.report
                 guard hasPlace(node, shard: shard.ordinal), report.level != .newest || report.alpha != limits.group.alpha else { continue }
                 fail("levels: every node is upgraded, and \(shard.place) stays at level \(report.level), α \(report.alpha)")

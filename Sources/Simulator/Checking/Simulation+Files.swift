@@ -40,7 +40,7 @@ extension Simulation {
     /// Checks every table at intervals, as of its last commit.
     func watchTables() {
         after(Self.tableCheckInterval) { [unowned self] in
-            for life in nodes.compactMap(\.life) where !life.node.disk.isHalted { life.shards.forEach(checkFiles) }
+            for life in nodes.compactMap(\.life) where !life.node.disk.isHalted { life.replicas.forEach(checkFiles) }
             watchTables()
         }
     }
@@ -94,7 +94,7 @@ extension Simulation {
         nodes.allSatisfy { node in
             node.isOut
                 || peek(at: node) {
-                    node.life?.shards.allSatisfy { shard in
+                    node.life?.replicas.allSatisfy { shard in
                         let ledger = try? LedgerContents(path: ledgerPath(ofShard: shard.ordinal), vfs: shard.life.vfs.name)
                         return ledger?.lyingProblem == nil
                     } ?? true
@@ -111,7 +111,9 @@ extension Simulation {
 
     private func checkFilesAtEnd(ofShard ordinal: Int, of node: SimulatedNode) {
         let end = Slot(UInt64(chosen[ordinal].entries.count))
-        guard let shard = node.life?.shards[ordinal] else { return fail("liveness: \(node.id) is down, and nothing holds it down") }
+        guard let shard = node.life?.shards[ordinal], shard.openServer != nil else {
+            return fail("liveness: \(node.id) is down, and nothing holds it down")
+        }
         do {
             let ledger = try LedgerContents(path: ledgerPath(ofShard: ordinal), vfs: shard.life.vfs.name)
             let table = try TableContents(path: tablePath(ofShard: ordinal, generation: ledger.tableGeneration), vfs: shard.life.vfs.name)

@@ -15,7 +15,7 @@ extension Simulation {
         leases[ordinal].leads(ballot)
         if let problem = votes[ordinal].leads(ballot) { fail("\(problem) (\(cluster.shards[ordinal].name))") }
         for node in nodes where node.id != ballot.node {
-            if let life = node.life { checkLease(ordinal, of: life.shards[ordinal].server) }
+            if let server = node.life?.shards[ordinal].openServer { checkLease(ordinal, of: server) }
         }
     }
 

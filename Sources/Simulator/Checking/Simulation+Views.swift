@@ -13,7 +13,7 @@ extension Simulation {
                     lines.append("\(place) is down")
                     continue
                 }
-                let server = life.shards[ordinal].server
+                guard let server = life.shards[ordinal].openServer else { continue }
                 lines.append("\(place)\(life.isPaused ? " (paused)" : "") \(server.report.text); \(server.load.text)")
             }
         }

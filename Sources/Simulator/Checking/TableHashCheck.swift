@@ -29,6 +29,7 @@ struct TableHashCheck {
         while replayedUpTo < slot, Int(replayedUpTo) < log.entries.count, let entry = log.entries[Int(replayedUpTo)] {
             let next = replayedUpTo + 1
             if case .command(let bytes) = entry.content { try reference.apply(bytes: bytes, slot: next, stamp: entry.stamp.rawValue) }
+            if next == log.origin.rawValue { reference.forgetSessions() }
             replayedUpTo = next
             if next.isMultiple(of: Self.every) { expected[next] = reference.hash }
         }

@@ -35,6 +35,12 @@ struct Votes {
 
     init(alpha: Int) { self.alpha = alpha }
 
+    /// A new group begins behind `origin`, with what the former one had chosen up to there.
+    mutating func restore(at origin: Slot) {
+        places = places.prefix(Int(origin.rawValue)).map { Place(chosen: $0.chosen) }
+        (configurations, promisers, chosenUpTo) = ([], [:], origin)
+    }
+
     func isChosen(_ row: SlottedEntry) -> Bool { chosen(at: row.slot)?.hasValue(of: row.entry) ?? false }
 
     func chosen(at slot: Slot) -> Entry? {

@@ -66,6 +66,16 @@ enum FaultKind: String, CaseIterable {
         }
     }
 
+    var feature: Feature? {
+        switch place {
+        case .process: self == .pause ? nil : .crash
+        case .disk, .rest: .diskFault
+        case .network: .networkFault
+        case .clock: .clockFault
+        case .leadership: nil
+        }
+    }
+
     /// How often this kind is drawn in relation to the others, in a run that uses it.
     func weight(in profile: Profile) -> Int {
         switch (profile, self) {

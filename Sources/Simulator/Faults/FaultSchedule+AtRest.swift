@@ -102,7 +102,7 @@ extension FaultSchedule {
     private func isBootstrapped(_ ordinal: Int) -> Bool {
         simulation.nodes.contains { node in
             guard let life = node.life else { return false }
-            let role = life.shards[ordinal].server.report.role
+            let role = life.shards[ordinal].openServer?.report.role
             return role == .leader || role == .follower
         }
     }

@@ -34,6 +34,10 @@ final class FaultSchedule {
         if simulation.faultRandom.isTrue(perMille: 150) {
             kinds += Array(repeating: simulation.faultRandom.pick(FaultKind.damage), count: 1 + kinds.count / 8)
         }
+        if simulation.options.isWholeNode {
+            kinds = Self.kindsForWholeNodes(kinds, seed: simulation.options.seed)
+            simulation.clocksKeptBoundSince = .zero
+        }
         self.kinds = kinds
         schedule = simulation.faultRandom
         simulation.areElectionsCrowded = simulation.faultRandom.isTrue(perMille: 300)
@@ -44,7 +48,18 @@ final class FaultSchedule {
         quietenNetwork()
     }
 
+    /// Clients of whole nodes rely on linearizable reads, and a new shard needs all its nodes. So no clock breaks the bound, and no node is
+    /// lost. Most runs keep their wall clocks, so that TTLs can be checked. Some have no faults, so that their clients get much done.
+    private static func kindsForWholeNodes(_ drawn: [FaultKind], seed: UInt64) -> [FaultKind] {
+        var random = SeededRandom(seed: seed, .wholeNode)
+        let (isCalm, keepsClocks) = (random.isTrue(perMille: 250), random.isTrue(perMille: 750))
+        return drawn.filter { kind in
+            !isCalm && kind != .clockBeyondBound && (kind.place != .rest || kind == .lostTable) && (kind != .clockJump || !keepsClocks)
+        }
+    }
+
     func start() {
+        guard !kinds.isEmpty else { return }
         if kinds.contains(.clockBeyondBound), isWanted(.clockBeyondBound) {
             for node in simulation.nodes { strikeClock(.clockBeyondBound, node) }
         }
@@ -65,7 +80,7 @@ final class FaultSchedule {
             simulation.clocksKeptBoundSince = simulation.now + .milliseconds(1_000)
         }
         for node in simulation.nodes {
-            node.isAway = false
+            if simulation.whole?.holdsClients != true { node.isAway = false }
             node.diskFaults.disarm()
             setFull(false, node)
             node.ledgerDelay = SimulatedNode.usualLedgerDelay
@@ -111,6 +126,7 @@ final class FaultSchedule {
         let node = simulation.faultRandom.isTrue(perMille: 500) ? simulation.leader(ofShard: shard) ?? any : any
         let other = simulation.faultRandom.pick(simulation.nodes.filter { $0 !== node })
         if kind.place != .rest { simulation.count(kind.rawValue) }
+        if let feature = kind.feature { simulation.whole?.record(feature) }
         simulation.observe(.struck(number: strikes, fault: kind.rawValue))
         simulation.note("fault \(strikes): \(kind.rawValue), \(node.id), \(other.id)")
         switch kind.place {
@@ -123,7 +139,7 @@ final class FaultSchedule {
             if let leader = simulation.leader(ofShard: shard) { contest(leader, shard: shard) }
         case .leadership:
             guard let life = node.life, life.canTakeCommands else { return }
-            life.perform { life.shards[shard].server.handOver {} }
+            life.perform { life.shards[shard].openServer?.handOver {} }
         }
     }
 

@@ -5,6 +5,7 @@ import Sharding
 /// Running nodes take up new maps, each at a moment of its own. A node with a stale map knows nothing of splits, even after the keys have moved.
 extension Simulation {
     func map(at node: NodeID) -> ClusterDescription {
+        if let plan { return plan.maps[self.node(node).epoch] }
         guard options.movesKeys, staleNodes.contains(node), let first = cluster.shards.first else { return cluster }
         let keys = KeyRange(lower: first.keys.lower, upper: cluster.shards.last?.keys.upper, text: "*")
         let whole = ShardDescription(id: first.id, name: first.name, keys: keys, preferredLeader: first.preferredLeader)

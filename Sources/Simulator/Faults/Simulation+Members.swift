@@ -6,7 +6,7 @@ import Sharding
 extension Simulation {
     /// Whether a replica has to hold what its group has chosen.
     func hasPlace(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
-        guard options.changesMembers else { return true }
+        guard options.changesMembers || options.isWholeNode else { return true }
         return votes[ordinal].configurations.last?.configuration.names(node.acceptors[ordinal].voter) ?? false
     }
 

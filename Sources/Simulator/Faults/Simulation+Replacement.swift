@@ -1,4 +1,3 @@
-import FaultVFS
 import Paxos
 import Replica
 import Sharding
@@ -44,10 +43,7 @@ extension Simulation {
 
     /// Must be called while the node is down.
     func loseDirectory(of node: SimulatedNode, shard ordinal: Int) {
-        let directory = directory(ofShard: ordinal)
-        node.disk.removeFiles(in: directory + "/snapshots")
-        node.disk.removeFiles(in: directory)
-        node.acceptors[ordinal] = AcceptorCheck(node: node.id)
+        node.removeReplica(ordinal)
         node.damage?.lost.insert(ordinal)
         after(faultRandom.span(300...2_000, unit: 1_000_000)) { [self] in replace(node, shard: ordinal) }
     }

@@ -15,6 +15,7 @@ extension SimulationOptions {
 extension Simulation {
     /// Whether the node makes its replicas of the shard as witnesses. Some nodes that may become members later do so too.
     func isWitness(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
+        if let plan { return plan.witnesses.dropFirst(ordinal).first == node.id }
         let shard = cluster.shards[ordinal]
         guard options.hasWitnesses, !cluster.nodes(of: shard).contains(node.id) else { return shard.witnesses.contains(node.id) }
         return (options.seed &+ UInt64(node.id.rawValue)).isMultiple(of: 2)

@@ -16,7 +16,7 @@ extension NodeLife {
     func received(_ message: NodeMessage, from sender: NodeID) {
         carryOut(leases.received(message, from: sender, shards[0]))
         guard case .reply = message else { return }
-        for shard in shards { simulation.checkLease(shard.ordinal, of: shard.server) }
+        for shard in replicas { simulation.checkLease(shard.ordinal, of: shard.server) }
     }
 
     private func carryOut(_ output: NodeLeases.Output) {
@@ -30,7 +30,7 @@ extension NodeLife {
         }
         for number in output.wake {
             simulation.count("quiescent group woken")
-            shards[Int(number)].server.endQuiescence()
+            shards[Int(number)].openServer?.endQuiescence()
         }
     }
 }

@@ -13,6 +13,11 @@ final class NodeLife {
     let number: UInt64
     let vfs: FaultVFS
     private(set) var shards: [ShardLife] = []
+    /// Those of `shards` that have a replica here. Only whole nodes lack some.
+    var replicas: [ShardLife] { shards.filter { $0.openServer != nil } }
+    /// Nil unless the run is one of whole nodes.
+    private(set) var host: SimulatedHost?
+    private var medium: StorageMedium?
     private(set) var anyRouter: Router?
     /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
     var router: Router? { anyRouter?.shardCount == shards.count ? anyRouter : nil }
@@ -54,26 +59,47 @@ final class NodeLife {
         let files = SimulatedFiles(process: vfs.process)
         try files.makeDirectory("/node")
         let cacheBudget = simulation.limits.cacheBytes.map(CacheBudget.init)
+        medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: cacheBudget)
+        if simulation.options.isWholeNode { host = SimulatedHost(self) }
         for ordinal in simulation.cluster.shards.indices {
-            let shard = ShardLife(life: self, ordinal: ordinal)
-            shards.append(shard)
-            try shard.open(
-                StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: cacheBudget),
-                reports.handlers(shard: ordinal))
+            shards.append(ShardLife(life: self, ordinal: ordinal))
+            if host?.hasReplica(ordinal) ?? true { try open(ordinal) }
         }
         let map = simulation.map(at: node.id)
         let router = Router(
-            cluster: map, shards: shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),
+            cluster: map, shards: host?.executors ?? shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),
             random: { [unowned node] in node.random.next() },
             clock: RouterClock(
                 now: { [unowned node] in node.clock.local(node.simulation.now) },
                 later: { [unowned self] time, body in simulation.after(time) { [weak self] in self?.perform(body) } }))
-        for shard in shards { shard.server.shard = { [unowned router] in router.plainShard($0) } }
         anyRouter = router
+        host?.start(router)
+    }
+
+    func open(_ ordinal: Int) throws(StorageError) {
+        guard let medium else { preconditionFailure("a replica is opened once the process has its file system") }
+        if host != nil, node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty { node.hasAllFiles = false }
+        try shards[ordinal].open(medium, reports.handlers(shard: ordinal))
+        shards[ordinal].server.shard = { [weak self] in self?.anyRouter?.plainShard($0) }
+    }
+
+    /// Closes a replica, and deletes its files.
+    func remove(_ ordinal: Int) {
+        let shard = shards[ordinal]
+        shard.end()
+        simulation.peek(at: node) {
+            readers = []
+            shard.release()
+        }
+        shards[ordinal] = ShardLife(life: self, ordinal: ordinal)
+        reports.mailbox.discard(ordinal)
+        node.removeReplica(ordinal)
     }
 
     /// The cluster's identity, as the node's transport gets it.
-    var clusterIdentity: UInt64 { shards.first { $0.description.id == simulation.cluster.identifyingShard }?.server.genesisChecksum ?? 0 }
+    var clusterIdentity: UInt64 {
+        shards.first { $0.description.id == simulation.cluster.identifyingShard }?.openServer?.genesisChecksum ?? 0
+    }
 
     /// Starts the storage work that the servers requested while they were created, and the node's heartbeats.
     func goOnline() {
@@ -88,9 +114,14 @@ final class NodeLife {
         if isOver { return }
         if isPaused { return backlog.append(body) }
         deliver()
+        host?.front.runLoop()
         body()
-        let isAwaited = shards.map { reports.mailbox.expect($0.server.awaited, of: $0.ordinal) }
-        if isAwaited.contains(true) { deliver() }
+        if !isOver { host?.front.runLoop() }
+        let isAwaited = replicas.map { reports.mailbox.expect($0.server.awaited, of: $0.ordinal) }
+        if isAwaited.contains(true) {
+            deliver()
+            if !isOver { host?.front.runLoop() }
+        }
         fetchStorageWork()
     }
 
@@ -101,7 +132,7 @@ final class NodeLife {
     func clockHasChanged() { for shard in shards { shard.clockHasChanged() } }
 
     func beginReading(ofTable: Bool) {
-        for shard in shards {
+        for shard in replicas {
             guard let reader = simulation.peek(at: node, { shard.beginReading(ofTable: ofTable) }) else { continue }
             readers.append(reader)
         }
@@ -152,6 +183,8 @@ final class NodeLife {
 
     func release() {
         for shard in shards { shard.release() }
+        host?.release()
+        host = nil
         shards = []
         anyRouter = nil
     }

@@ -16,7 +16,8 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
 
     enum Stream {
         case cluster, limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
-        case maps
+        case maps, formerRelease, plan, programs, wholeNode
+        case program(Int)
         /// The effects of one strike of the fault schedule.
         case strike(Int)
         case node(NodeID)
@@ -39,6 +40,11 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
             case .lulls: 13
             case .witnesses: 14
             case .maps: 15
+            case .formerRelease: 16
+            case .plan: 17
+            case .programs: 18
+            case .wholeNode: 19
+            case .program(let index): 4 << 32 + UInt64(index)
             case .strike(let index): 1 << 32 + UInt64(index)
             case .node(let id): 2 << 32 + UInt64(id.rawValue)
             case .client(let index, let id): 3 << 32 + UInt64(index) << 16 + UInt64(id.rawValue)

@@ -1,4 +1,5 @@
 import FaultVFS
+import Gateway
 import KeyValue
 import Paxos
 import Replica
@@ -10,7 +11,8 @@ final class ShardLife {
     unowned let life: NodeLife
     let ordinal: Int
     unowned let simulation: Simulation
-    private var openServer: ShardServer?
+    /// Nil without a replica.
+    private(set) var openServer: ShardServer?
     private var stores: OpenReplica?
     private var ledgerThread: VirtualThread?
     private var tableThread: VirtualThread?
@@ -50,6 +52,19 @@ final class ShardLife {
     var server: ShardServer {
         guard let openServer else { preconditionFailure("a shard is used once it is open") }
         return openServer
+    }
+
+    /// A whole node takes the shard's description from its own map.
+    var settings: ShardServer.Settings {
+        var group = simulation.limits.group
+        group.supportedLevel = node.supportedLevel
+        let map = simulation.map(at: node.id)
+        let shard = simulation.options.isWholeNode ? simulation.group(ordinal, in: map) ?? description : description
+        let hasRange = simulation.options.movesKeys || simulation.options.isWholeNode && shard.id != ClusterDescription.mapID
+        let firstRange = hasRange ? (simulation.options.isWholeNode ? map : simulation.cluster).firstRange(of: shard) : nil
+        return ShardServer.Settings(
+            shard: shard, node: node.id, nodes: simulation.cluster.nodes.map(\.id), cluster: simulation.cluster.settings, group: group,
+            limits: simulation.limits.shard, receivers: map.receivers(of: shard), firstRange: firstRange)
     }
 
     func open(_ medium: StorageMedium, _ handlers: StorageHandlers) throws(StorageError) {
@@ -92,20 +107,17 @@ final class ShardLife {
         self.tableThread = tableThread
         self.writerThread = writerThread
         self.snapshotThread = snapshotThread
-        var group = simulation.limits.group
-        group.supportedLevel = node.supportedLevel
         let server = ShardServer(
-            settings: ShardServer.Settings(
-                shard: description, node: node.id, nodes: simulation.cluster.nodes.map(\.id), cluster: simulation.cluster.settings,
-                group: group, limits: simulation.limits.shard, receivers: simulation.map(at: node.id).receivers(of: description),
-                firstRange: simulation.options.movesKeys ? simulation.cluster.firstRange(of: description) : nil),
+            settings: settings,
             recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo, aloneSince: node.lastLifeEndedAt,
-            ledger: self, table: self, snapshots: self, procedures: self, network: self, timing: self, elections: life.elections,
-            leases: node.isUpgraded ? life.leases : nil, ordinal: ordinal)
+            ledger: self, table: self, snapshots: self, procedures: life.host?.procedurePort(settings) ?? self, network: self, timing: self,
+            elections: life.elections,
+            leases: node.supportedLevel > .first ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice { simulation.leads(ballot, shard: ordinal) }
             simulation.note("\(place) \(notice)")
         }
+        if description.id != ClusterDescription.mapID { server.onChanges = { [weak life] in life?.host?.front.gateway?.changed($0) } }
         openServer = server
     }
 
@@ -164,13 +176,16 @@ final class ShardLife {
         tableGeneration = ledger.tableGeneration
         writerThread?.file = node.fileCheck(simulation.tablePath(ofShard: ordinal, generation: tableGeneration))
         writerThread?.file?.lifeBegins()
+        simulation.whole?.record(.snapshot, ordinal: ordinal)
         simulation.count(isWitness ? "witness skips slots" : "snapshot installed")
     }
 
     func received(_ envelope: Envelope) {
         idleTurns = 0
+        guard openServer != nil else { return life.host?.received(envelope, ordinal: ordinal) ?? () }
         // Before the group exists, other nodes have no replica of it.
-        if simulation.votes[ordinal].configurations.isEmpty, !simulation.cluster.nodes(of: description).contains(node.id) {
+        if life.host == nil, simulation.votes[ordinal].configurations.isEmpty, !simulation.cluster.nodes(of: description).contains(node.id)
+        {
             if case .introduction(let message) = envelope.message, message.wantsAnswer {
                 simulation.network.send(.noReplica, shard: description.id, from: node, to: envelope.from.node)
             }
@@ -184,7 +199,8 @@ final class ShardLife {
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
         idleTurns = 0
-        server.received(message, from: sender)
+        life.host?.received(message, from: sender, ordinal: ordinal)
+        openServer?.received(message, from: sender)
     }
 
     func fetchStorageWork() {
@@ -218,6 +234,7 @@ extension ShardLife: LedgerPort, TablePort {
         if commitUnderWay != nil { simulation.fail("ports: \(place) has two writes under way") }
         commitUnderWay = write
         check(simulation.levelProblem(write.entries))
+        check(simulation.sizeProblem(write.entries))
         if let promise = write.promise { simulation.leases[ordinal].writes(promise, at: node.id, simulation.now) }
         check(node.acceptors[ordinal].commits(write, &simulation.votes[ordinal]))
         stores?.ledger.commit(write)
@@ -283,10 +300,7 @@ extension ShardLife: NetworkPort {
 extension ShardLife: TimingPort {
     var now: Instant { node.clock.local(simulation.now) }
 
-    /// The wall clock. It runs at the same rate as the machine's monotonic clock.
-    var stamp: Stamp {
-        Stamp(rawValue: UInt64(1_800_000_000_000 + node.clock.total(at: simulation.now) / 1_000_000 + node.stampSkew))
-    }
+    var stamp: Stamp { Stamp(rawValue: node.wallClockMicroseconds / 1000) }
 
     /// Random numbers, which also randomize the election timeout. While elections are crowded, the timeouts of all replicas end almost at
     /// the same time.
@@ -301,7 +315,8 @@ extension ShardLife: TimingPort {
         isTurnAsked = true
         simulation.after(node.random.span(1...30)) { [weak self] in
             guard let self, !isOver else { return }
-            life.perform { [unowned self] in
+            life.perform { [weak self] in
+                guard let self, openServer != nil else { return }
                 isTurnAsked = false
                 idleTurns += 1
                 if idleTurns > 200 { simulation.fail("progress: \(place) asks for turn after turn, and nothing happens") }
@@ -325,7 +340,7 @@ extension ShardLife: TimingPort {
     func clockHasChanged() { wake(at: wakesAt) }
 
     private func woke(_ number: UInt64) {
-        guard number == wakeNumber else { return }
+        guard number == wakeNumber, openServer != nil else { return }
         wakesAt = .distantFuture
         if simulation.now - windowStart > .milliseconds(10) {
             windowStart = simulation.now

@@ -40,7 +40,10 @@ final class SimulatedLinks {
         guard told[node.id]?.life != life.number || told[node.id]?.nodes ?? [] != nodes else { return }
         told[node.id] = (life.number, nodes)
         simulation.note("\(node.id) has streams with \(nodes)")
-        life.perform { for shard in life.shards { shard.server.streamsChanged(with: nodes) } }
+        life.perform {
+            life.host?.streamsChanged(with: nodes)
+            for shard in life.replicas { shard.server.streamsChanged(with: nodes) }
+        }
     }
 
     private func probe(from node: SimulatedNode, to peer: SimulatedNode) {

@@ -1,3 +1,4 @@
+import Gateway
 import Hashing
 import KeyValue
 import NIOCore
@@ -178,6 +179,16 @@ final class SimulatedNetwork {
         stream(frame(from: sender, to: to) { $0.writeSection(message, shard: shard, version: $1) }, .service(message, shard), link)
     }
 
+    /// Goes to each node that runs and can read it, as in the production transport.
+    func send(_ message: Broadcast, from sender: SimulatedNode) {
+        for receiver in simulation.nodes where receiver !== sender && receiver.life != nil {
+            sayHello(sender, receiver, perMille: 1000)
+            guard sender.codec.supportedLevel(of: receiver.id) >= .replicatedSettings else { continue }
+            let bytes = frame(from: sender, to: receiver.id) { bytes, _ in bytes.writeSection(message) }
+            stream(bytes, .broadcast(message), Link(from: sender.id, to: receiver.id))
+        }
+    }
+
     private func stream(_ bytes: ByteBuffer, _ section: Section, _ link: Link) {
         guard !isCut(link, .connections) else { return }
         var connection = connections[link, default: Connection()]
@@ -216,9 +227,9 @@ final class SimulatedNetwork {
     }
 
     /// Exchanges hello messages at random moments, as probes do, in both directions.
-    private func sayHello(_ one: SimulatedNode, _ other: SimulatedNode) {
-        guard one.codec.version(for: other.id) == WireVersion.first, one.isUpgraded, other.isUpgraded,
-            simulation.releaseRandom.isTrue(perMille: 100), let life = one.life, let otherLife = other.life
+    private func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int = 100) {
+        guard one.codec.version(for: other.id) == WireVersion.first, min(one.supportedLevel, other.supportedLevel) > .first,
+            simulation.releaseRandom.isTrue(perMille: perMille), let life = one.life, let otherLife = other.life
         else { return }
         one.codec.clusterIdentity = life.clusterIdentity
         other.codec.clusterIdentity = otherLife.clusterIdentity
@@ -257,7 +268,8 @@ extension NodeLife {
         case .envelope(let envelope, let id): shards.first { $0.description.id == id }?.received(envelope)
         case .service(let message, let id): shards.first { $0.description.id == id }?.received(message, from: sender)
         case .node(let message): received(message, from: sender)
-        case .link, .broadcast: break
+        case .broadcast(let message): host?.front.gateway?.received(message)
+        case .link: break
         }
     }
 }

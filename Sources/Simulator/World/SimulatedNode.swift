@@ -1,4 +1,5 @@
 import FaultVFS
+import NIOCore
 import Paxos
 import Replica
 import Sharding
@@ -17,7 +18,7 @@ final class SimulatedNode {
     let diskFaults: DiskFaults
     /// The codec of the current process.
     private(set) var codec: FrameCodec
-    /// Whether the node runs the newest release, and not the first.
+    /// Whether the node runs the newest release, and not a former one.
     private(set) var isUpgraded: Bool
     private(set) var life: NodeLife?
     /// Indexed by shard.
@@ -26,8 +27,13 @@ final class SimulatedNode {
     private var fileChecks: [String: FileCheck] = [:]
     private var lives: UInt64 = 0
     private(set) var startedAt = Instant.zero
-    /// Whether any process of this node has opened all its files.
-    private var hasBeenUp = false
+    /// Whether any process of this node has opened all files of the replicas that the node has now.
+    var hasAllFiles = false
+    /// The epoch of a whole node's copy of the map.
+    var epoch = 0
+    /// Until then the node does not look for a newer map.
+    var missesMapUntil = Instant.zero
+    var usersText = UserWorkload.everybody
     /// Measured on the node's own clock.
     private(set) var lastLifeEndedAt: Instant?
     /// Whether the node is kept down for now.
@@ -50,7 +56,7 @@ final class SimulatedNode {
         checkRandom = SeededRandom(seed: simulation.options.seed &+ UInt64(description.id.rawValue))
         disk = SimulatedDisk(seed: random.next())
         diskFaults = DiskFaults(seed: random.next())
-        isUpgraded = !simulation.beginsWithFirstRelease
+        isUpgraded = simulation.formerLevel == nil
         codec = FrameCodec(cluster: simulation.cluster, node: description.id)
         acceptors = simulation.cluster.shards.map { _ in AcceptorCheck(node: description.id) }
         clock = NodeClock(rate: Self.drawnRate(&random), offset: Int64(random.below(1_000_000_000)))
@@ -61,6 +67,11 @@ final class SimulatedNode {
     }
 
     var id: NodeID { description.id }
+
+    var uptime: NIODeadline { .uptimeNanoseconds(UInt64(clock.local(simulation.now).nanoseconds)) }
+
+    /// The wall clock. It runs at the same rate as the machine's monotonic clock.
+    var wallClockMicroseconds: UInt64 { UInt64((1_800_000_000_000 + stampSkew) * 1000 + clock.total(at: simulation.now) / 1000) }
 
     /// The bytes that all databases have written to their write-ahead logs.
     var bytesWrittenToLogs: Int { disk.counters.writeAheadLog.bytesWritten }
@@ -101,7 +112,7 @@ final class SimulatedNode {
             simulation.note("\(id) starts: \(life.shards.map { "\($0.recovered)" }.joined(separator: ", "))")
             simulation.mix(lives)
             self.life = life
-            hasBeenUp = true
+            hasAllFiles = true
             life.goOnline()
         } catch {
             stoppedByStorage(error)
@@ -114,12 +125,31 @@ final class SimulatedNode {
             isUpgraded = true
             simulation.count("node upgraded")
         }
-        codec = FrameCodec(
-            cluster: simulation.cluster, node: id, newestVersion: isUpgraded ? WireVersion.newest : WireVersion.first,
-            supportedLevel: supportedLevel)
+        let version = isUpgraded ? WireVersion.newest : supportedLevel == .first ? WireVersion.first : Self.secondWireVersion
+        codec = FrameCodec(cluster: simulation.cluster, node: id, newestVersion: version, supportedLevel: supportedLevel)
     }
 
-    var supportedLevel: FeatureLevel { isUpgraded ? .newest : .first }
+    var supportedLevel: FeatureLevel { isUpgraded ? .newest : simulation.formerLevel ?? .newest }
+
+    /// The newest protocol version of release 0.2.0.
+    private static let secondWireVersion: UInt8 = 4
+
+    /// Opens a replica while the process runs. Returns false if the disk has failed, which ends the process.
+    func createReplica(_ open: () throws(StorageError) -> Void) -> Bool {
+        let reports = life?.reports
+        let result = Result { () throws(StorageError) in try open() }
+        for notice in reports?.takeNotices() ?? [] { notices(notice) }
+        if case .failure(let error) = result { stoppedByStorage(error) } else { hasAllFiles = true }
+        return life != nil
+    }
+
+    /// Deletes the files of a replica that no process has open.
+    func removeReplica(_ ordinal: Int) {
+        let directory = simulation.directory(ofShard: ordinal)
+        disk.removeFiles(in: directory + "/snapshots")
+        disk.removeFiles(in: directory)
+        acceptors[ordinal] = AcceptorCheck(node: id)
+    }
 
     /// Ends the process. With `power` the machine stops too, and each write that was not synced is kept, dropped or torn.
     func stop(power: Bool) {
@@ -165,7 +195,7 @@ final class SimulatedNode {
         let repairs = ["made again", "is needed", "is not what was written"]
         guard repairs.contains(where: { text.contains($0) }) else { return }
         simulation.count("storage repairs itself")
-        let isNew = !hasBeenUp && text.contains("is missing; it is made again, from the log")
+        let isNew = !hasAllFiles && text.contains("is missing; it is made again, from the log")
         if damage == nil, !isNew { simulation.fail("storage: \(id) repairs what nothing has damaged: \(text)") }
     }
 

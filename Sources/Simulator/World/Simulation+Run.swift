@@ -9,7 +9,7 @@ extension Simulation {
     /// Runs a cluster under load and faults, and then for a while without faults.
     package static func run(_ options: SimulationOptions, observe: @escaping (SimulationEvent) -> Void = { _ in }) -> SimulationResult {
         let simulation = Simulation(options, observe: observe)
-        simulation.play()
+        if let whole = simulation.whole { whole.play() } else { simulation.play() }
         simulation.end()
         return simulation.result
     }
@@ -75,6 +75,11 @@ extension Simulation {
         if !run(atMost: Self.settlingTime, until: { self.haveKeysMoved }), violations.isEmpty, !isSplitHeldUpByMember {
             fail("liveness: all is well, and keys have not moved to their shards\(views)")
         }
+        finish()
+    }
+
+    /// Checks the replicas and their files, once faults and load have ended.
+    func finish() {
         if !run(atMost: Self.settlingTime, until: { self.areTablesEqual }), violations.isEmpty {
             fail("liveness: all is well, and the tables stand at different slots\(views)")
         }
@@ -136,7 +141,7 @@ extension Simulation {
             // A leader keeps what it sent to a node that does not come back, so its queues need not be empty.
             let isQuiet = nodes.allSatisfy { node in
                 nodes.contains(where: \.isOut)
-                    || node.life?.shards.allSatisfy { shard in
+                    || node.life?.replicas.allSatisfy { shard in
                         !hasPlace(node, shard: shard.ordinal) || loadCheck.remainder(shard.server.load) == nil
                     } ?? true
             }
@@ -157,7 +162,7 @@ extension Simulation {
         cluster.shards.indices.allSatisfy { ordinal in
             nodes.allSatisfy {
                 $0.isOut || !hasPlace($0, shard: ordinal)
-                    || $0.life?.shards[ordinal].server.report.appliedUpTo == Slot(UInt64(chosen[ordinal].entries.count))
+                    || $0.life?.shards[ordinal].openServer?.report.appliedUpTo == Slot(UInt64(chosen[ordinal].entries.count))
             }
         }
     }

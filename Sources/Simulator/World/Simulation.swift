@@ -10,7 +10,11 @@ import Synchronization
 /// clocks and the network are simulated. The seed determines everything.
 package final class Simulation {
     package let options: SimulationOptions
+    /// Every group of the run. A group's position here is its ordinal.
     let cluster: ClusterDescription
+    /// Nil unless the run is one of whole nodes, and so is `whole`.
+    let plan: ClusterPlan?
+    private(set) lazy var whole: WholeNodeRun? = plan.map { WholeNodeRun(self, $0) }
     let limits: SimulationLimits
     let loadCheck: LoadCheck
     /// For decisions that concern the whole run. Nodes, clients and strikes have their own random numbers.
@@ -52,8 +56,8 @@ package final class Simulation {
     var areElectionsCrowded = false
     /// Whether clients are still sending commands.
     var isUnderLoad = true
-    /// Whether every node starts with the first release, and is upgraded at one of its restarts.
-    let beginsWithFirstRelease: Bool
+    /// Set if every node starts with the former release of this feature level, and is upgraded at one of its restarts.
+    let formerLevel: FeatureLevel?
     var votes: [Votes] = []
     /// For each write's name, how many times it was acknowledged.
     var acknowledged: [String: Int] = [:]
@@ -69,7 +73,9 @@ package final class Simulation {
     func clockJumps(at node: NodeID) {
         wrongClocks.insert(node)
         // Where members change, a group may have only this one for a while.
-        if wrongClocks.count > nodes.count / 2 || options.changesMembers { clocksAreRightUntil = min(clocksAreRightUntil, now) }
+        if wrongClocks.count > nodes.count / 2 || options.changesMembers || options.isWholeNode {
+            clocksAreRightUntil = min(clocksAreRightUntil, now)
+        }
     }
 
     package init(_ options: SimulationOptions, observe: @escaping (SimulationEvent) -> Void = { _ in }) {
@@ -79,12 +85,10 @@ package final class Simulation {
         networkRandom = SeededRandom(seed: options.seed, .network)
         faultRandom = SeededRandom(seed: options.seed, .faults)
         var releaseRandom = SeededRandom(seed: options.seed, .releases)
-        let isDrawn = releaseRandom.isTrue(perMille: 300)
-        beginsWithFirstRelease =
-            isDrawn && !options.changesMembers && !options.movesKeys && options.scenario == nil && options.planned == nil
-            && !options.omissions.noise && !options.hasWitnesses
+        formerLevel = options.formerLevel(&releaseRandom)
         self.releaseRandom = releaseRandom
-        cluster = .drawn(options)
+        plan = options.isWholeNode ? ClusterPlan(options) : nil
+        cluster = plan?.groups ?? .drawn(options)
         chosen = cluster.shards.map { _ in ChosenLog() }
         tableHashes = cluster.shards.map { _ in TableHashCheck() }
         var speedRandom = SeededRandom(seed: options.seed, .speeds)
@@ -98,6 +102,7 @@ package final class Simulation {
         if options.hasLulls { (limits.group.quiescentAfter, limits.group.quiescenceMax) = (.milliseconds(20), .milliseconds(4_000)) }
         // Beyond this limit, a full replica and a witness need not be able to serve.
         if options.hasWitnesses { limits.storage.logBytesMax = SimulationLimits().storage.logBytesMax }
+        if let plan { limits.fit(plan, seed: options.seed, isWide: network.isWide) }
         self.limits = limits
         loadCheck = LoadCheck(limits)
         let alpha = limits.group.alpha
@@ -117,7 +122,7 @@ package final class Simulation {
 
     /// The node whose replica of the shard believes that it leads.
     func leader(ofShard ordinal: Int) -> SimulatedNode? {
-        nodes.first { $0.life?.shards[ordinal].server.report.role == .leader }
+        nodes.first { $0.life?.shards[ordinal].openServer?.report.role == .leader }
     }
 
     /// Reads a node's disk for a check: no fault strikes such calls, and they are not counted.
@@ -179,6 +184,7 @@ package final class Simulation {
         statistics.virtualTime = now - .zero
         statistics.slotsApplied = chosen.reduce(0) { $0 + $1.entries.count }
         statistics.syncs = nodes.reduce(0) { $0 + $1.disk.counters.syncs }
+        whole?.end()
         for node in nodes { node.end() }
         agenda.removeAll()
         faults = nil

@@ -1,3 +1,4 @@
+import Gateway
 import Paxos
 import Replica
 import Storage
@@ -7,6 +8,7 @@ struct SimulationLimits {
     var group = Paxos.Settings()
     var shard = ShardLimits()
     var storage = StorageLimits()
+    var gateway = GatewayLimits()
     /// Whether event loops do a table's brief work themselves. Without it, every answer of a table takes its time.
     var runsBriefWork = false
     /// What the caches of a node's tables share. With the largest value all tables are small, and soon give their shares up.
@@ -46,6 +48,32 @@ struct SimulationLimits {
         shard.sessionTimeToLive = random.pick([600, 600, 20, isWide ? 20 : 6].map { TimeSpan.milliseconds($0 * 1000) })
         drawLog(&random)
         if seed >= 10_000, !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
+    }
+
+    /// Production allows a message twice the bytes of a command.
+    var messageBytesMax: Int { 2 * gateway.commandBytesMax }
+
+    /// Whether the queues and the log have room for the load, so that splits and moves have to end beside it.
+    var hasUsualQueues: Bool {
+        min(shard.proposalsMax, shard.readsMax, shard.writesMax, shard.queriesMax) > 1000 && storage.logBytesMax > 1 << 20
+    }
+
+    /// Whole nodes have more load, and their splits have to keep up with it.
+    mutating func fit(_ plan: ClusterPlan, seed: UInt64, isWide: Bool) {
+        var random = SeededRandom(seed: seed &+ 1 << 48, .wholeNode)
+        let usual = SimulationLimits()
+        if random.isTrue(perMille: 750) {
+            (shard.proposalsMax, shard.readsMax) = (usual.shard.proposalsMax, usual.shard.readsMax)
+            (shard.writesMax, shard.queriesMax) = (usual.shard.writesMax, usual.shard.queriesMax)
+            storage.logBytesMax = usual.storage.logBytesMax
+        }
+        shard.movedElementsMax = random.pick(isWide ? [256, 16, 16] : [256, 16, 4, 4])
+        // With a small α, a new configuration governs before the run ends.
+        group.alpha = plan.hasMoves ? 64 : max(group.alpha, 64)
+        if plan.witnesses.contains(where: { $0 != nil }) { storage.logBytesMax = usual.storage.logBytesMax }
+        guard plan.hasSmallSizes else { return }
+        gateway.commandBytesMax = 16 << 10
+        shard.remoteAnswerBytesMax = 30 << 10
     }
 
     /// In most seeds the log is compacted soon enough that a node which was away needs a snapshot.

@@ -19,7 +19,7 @@ package struct SimulationOmissions: Hashable, Sendable {
     package init() {}
 
     package static var faultNames: [String] { FaultKind.allCases.map(\.rawValue) }
-    package static var commandNames: [String] { Workload.Kind.allCases.map(\.rawValue) }
+    package static var commandNames: [String] { Workload.Kind.allCases.map(\.rawValue) + WorkloadKind.allCases.map(\.rawValue) }
 
     /// The arguments of `decree-simulate` that select these omissions.
     package var arguments: [String] {

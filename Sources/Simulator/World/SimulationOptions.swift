@@ -27,6 +27,8 @@ package struct SimulationOptions: Hashable, Sendable {
     package var recordsCallsOfNode: Int?
     /// Gives shards witnesses, whatever the seed draws.
     package var forcesWitnesses = false
+    /// Runs the nodes with their gateways and scripts. Clients speak RESP, and an operator changes the map.
+    package var isWholeNode = false
     /// Keeps a line of text for each event. This does not change the run.
     package var keepsTranscript = false
 
@@ -39,21 +41,23 @@ package struct SimulationOptions: Hashable, Sendable {
 
     /// Whether one node is away while another one loses its directory and is replaced. This happens in some runs of five nodes.
     var hasAbsence: Bool {
-        guard scenario == nil, planned == nil, nodeCount ?? 5 == 5 else { return false }
+        guard !isWholeNode, scenario == nil, planned == nil, nodeCount ?? 5 == 5 else { return false }
         var random = SeededRandom(seed: seed, .absence)
         return random.isTrue(perMille: 40)
     }
 
     /// Whether shards have replicas on some nodes only, and get other members under load. This happens in some runs of five nodes.
     var changesMembers: Bool {
-        guard scenario == nil, planned == nil, recordsCallsOfNode == nil, nodeCount ?? 5 == 5, !hasAbsence else { return false }
+        guard !isWholeNode, scenario == nil, planned == nil, recordsCallsOfNode == nil, nodeCount ?? 5 == 5, !hasAbsence else {
+            return false
+        }
         var random = SeededRandom(seed: seed, .members)
         return random.isTrue(perMille: nodeCount == nil ? 80 : 400)
     }
 
     /// Whether all keys begin in the first shard, and move to the others under load. This happens in some runs.
     var movesKeys: Bool {
-        guard scenario == nil, planned == nil, recordsCallsOfNode == nil, shardCount != 1, !hasAbsence, !changesMembers else {
+        guard !isWholeNode, scenario == nil, planned == nil, recordsCallsOfNode == nil, shardCount != 1, !hasAbsence, !changesMembers else {
             return false
         }
         var random = SeededRandom(seed: seed, .transfers)
@@ -62,23 +66,33 @@ package struct SimulationOptions: Hashable, Sendable {
 
     /// Whether clients only read most of the time, so that faults meet quiescent groups. This happens in some runs.
     var hasLulls: Bool {
-        guard scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
+        guard !isWholeNode, scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
         var random = SeededRandom(seed: seed, .lulls)
         return random.isTrue(perMille: 250)
     }
 
     /// Whether some replicas are witnesses. This happens in some runs. Tests and mutants rely on the runs of low seeds, which draw none.
     var hasWitnesses: Bool {
-        guard scenario == nil else { return scenario == .witness }
+        guard !isWholeNode, scenario == nil else { return scenario == .witness }
         var random = SeededRandom(seed: seed, .witnesses)
         return forcesWitnesses || seed >= 10_000 && planned == nil && recordsCallsOfNode == nil && random.isTrue(perMille: 200)
     }
 
     /// Whether running nodes take up new maps. Like witnesses, low seeds do not draw this.
     var changesMaps: Bool {
-        guard seed >= 10_000, scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
+        guard !isWholeNode, seed >= 10_000, scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
         var random = SeededRandom(seed: seed, .maps)
         return random.isTrue(perMille: movesKeys ? 600 : 100)
+    }
+
+    /// The feature level of the release with which all nodes start; nil for the newest. Low seeds draw only the first release.
+    func formerLevel(_ random: inout SeededRandom) -> FeatureLevel? {
+        guard random.isTrue(perMille: 300), !changesMembers, !movesKeys, scenario == nil, planned == nil, !omissions.noise, !hasWitnesses
+        else { return nil }
+        var own = SeededRandom(seed: seed, .formerRelease)
+        let isSecond = own.isTrue(perMille: 500)
+        // The first release has few of the commands that clients of whole nodes send.
+        return isSecond && (isWholeNode || seed >= 10_000) ? .replicatedSettings : isWholeNode ? nil : .first
     }
 
     /// The command that repeats this run.
@@ -86,6 +100,7 @@ package struct SimulationOptions: Hashable, Sendable {
         let nodes = nodeCount.map { " --nodes \($0)" } ?? ""
         let shards = shardCount.map { " --shards \($0)" } ?? ""
         var arguments = omissions.arguments
+        if isWholeNode { arguments.append("--whole-node") }
         if forcesWitnesses { arguments.append("--witnesses") }
         if let scenario { arguments.append("--scenario \(scenario.rawValue)") }
         if let planned { arguments.append("--fault \(planned.kind.rawValue) --fault-node \(planned.node) --fault-call \(planned.call)") }
@@ -125,6 +140,8 @@ package struct SimulationStatistics: Hashable, Sendable {
     package var faults: [String: Int] = [:]
     /// For each command's name, how many were acknowledged.
     package var commands: [String: Int] = [:]
+    /// Only runs of whole nodes record these.
+    package var pairs = FeaturePairs()
 
     package init() {}
 
@@ -139,6 +156,7 @@ package struct SimulationStatistics: Hashable, Sendable {
         messages += other.messages
         starts += other.starts
         leaderships += other.leaderships
+        pairs.add(other.pairs)
         faults.merge(other.faults, uniquingKeysWith: +)
         commands.merge(other.commands, uniquingKeysWith: +)
     }

@@ -137,6 +137,13 @@ final class StorageReports: Sendable {
 
     var failure: StorageError? { contents.withLock { $0.failure } }
 
+    func takeNotices() -> [String] {
+        contents.withLock { contents in
+            defer { contents.notices = [] }
+            return contents.notices
+        }
+    }
+
     func take() -> Contents {
         contents.withLock { contents in
             defer {

@@ -1,0 +1,81 @@
+import Hashing
+import NIOCore
+import NIOEmbedded
+import Paxos
+import RESP
+
+/// The bytes between a client and the gateway of one process. The client is in the node's datacenter.
+final class ClientSocket {
+    private unowned let simulation: Simulation
+    private weak var life: NodeLife?
+    private weak var channel: EmbeddedChannel?
+    private let onEvent: () -> Void
+    private var reader = RESPReader()
+    private(set) var isOpen = true
+    /// The replies that have come, and that the client has not taken.
+    var replies: [RESPValue] = []
+    /// The gateway's timers matter only while this holds.
+    var awaitsReplies = false
+
+    private static let delay = TimeSpan(nanoseconds: 60_000)
+    /// As many bytes as the production server reads at a time.
+    private static let pieceBytesMax = 4096
+
+    /// `onEvent` is called after bytes have come, and once the connection has ended.
+    init(to life: NodeLife, onEvent: @escaping () -> Void) {
+        simulation = life.simulation
+        self.life = life
+        self.onEvent = onEvent
+        simulation.after(Self.delay) { [self] in
+            guard let life = self.life, !life.isOver else { return nodeClosed() }
+            life.perform { [self, unowned life] in channel = life.host?.front.accept(self) }
+        }
+    }
+
+    /// The gateway gets the bytes in pieces that end anywhere.
+    func send(_ bytes: [UInt8], _ random: inout SeededRandom) {
+        var start = 0
+        while start < bytes.count {
+            let count = random.isTrue(perMille: 100) ? 1 + random.below(min(bytes.count, Self.pieceBytesMax)) : Self.pieceBytesMax
+            let piece = ByteBuffer(bytes: bytes[start..<min(start + count, bytes.count)])
+            atNode { _ = try? $0.writeInbound(piece) }
+            start += count
+        }
+    }
+
+    func close() {
+        isOpen = false
+        atNode { $0.close(promise: nil) }
+    }
+
+    /// Whether the process has ended. It may have done so before it accepted the connection.
+    var isOrphaned: Bool { life?.isOver ?? true }
+
+    func nodeWrote(_ bytes: ByteBuffer) {
+        guard !isOrphaned else { return }
+        bytes.withUnsafeReadableBytes { simulation.mix(Checksum.of($0)) }
+        simulation.after(Self.delay) { [self] in
+            guard isOpen else { return }
+            bytes.withUnsafeReadableBytes { reader.append($0) }
+            do throws(RESPReader.Malformed) {
+                while let reply = try reader.next() { replies.append(reply) }
+            } catch {
+                simulation.fail("replies: a client can't read '\(error.start)'")
+            }
+            onEvent()
+        }
+    }
+
+    func nodeClosed() {
+        simulation.after(Self.delay) { [self] in
+            isOpen = false
+            onEvent()
+        }
+    }
+
+    private func atNode(_ body: @escaping (EmbeddedChannel) -> Void) {
+        simulation.after(Self.delay) { [self] in
+            life?.perform { [self] in if let channel, channel.isActive { body(channel) } }
+        }
+    }
+}

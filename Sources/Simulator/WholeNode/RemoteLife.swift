@@ -1,0 +1,56 @@
+import KeyValue
+import Paxos
+import Replica
+import Sharding
+
+/// A shard of which one process has no replica, with its timers and its way to the network.
+final class RemoteLife {
+    private unowned let life: NodeLife
+    /// Nil once the process has ended.
+    var shard: RemoteShard?
+    private var isTurnAsked = false
+    private var wakeNumber = 0
+
+    init(_ life: NodeLife, settings: ShardServer.Settings) {
+        self.life = life
+        shard = RemoteShard(settings: settings, network: self, timing: self)
+    }
+
+    private func perform(at instant: Instant, _ body: @escaping (RemoteLife) -> Void) {
+        life.simulation.agenda.add(at: instant) { [weak self] in
+            guard let self, shard != nil else { return }
+            life.perform { body(self) }
+        }
+    }
+}
+
+extension RemoteLife: NetworkPort {
+    func flush() {}
+    func send(_ envelope: Envelope, shard: ShardID) { life.simulation.fail("votes: \(life.node.id) has no replica, and sends \(envelope)") }
+
+    func send(_ message: ServiceMessage, to receiver: NodeID, shard: ShardID) {
+        life.simulation.network.send(message, shard: shard, from: life.node, to: receiver)
+    }
+}
+
+extension RemoteLife: TimingPort {
+    var now: Instant { life.node.clock.local(life.simulation.now) }
+    var stamp: Stamp { Stamp(rawValue: life.node.wallClockMicroseconds / 1000) }
+    func random() -> UInt64 { life.node.random.next() }
+
+    func requestTurn() {
+        guard !isTurnAsked else { return }
+        isTurnAsked = true
+        perform(at: life.simulation.now + life.node.random.span(1...30)) { remote in
+            remote.isTurnAsked = false
+            remote.shard?.endTurn()
+        }
+    }
+
+    func wake(at instant: Instant) {
+        wakeNumber += 1
+        guard instant != .distantFuture else { return }
+        let due = max(life.node.clock.trueTime(of: instant), life.simulation.now + TimeSpan(nanoseconds: 1000))
+        perform(at: due) { [number = wakeNumber] remote in if remote.wakeNumber == number { remote.shard?.woke() } }
+    }
+}

@@ -1,0 +1,145 @@
+import Paxos
+import RESP
+
+/// Commands that take effect together, and the way in which a client sends them.
+struct Request {
+    enum Way {
+        /// A single command.
+        case plain
+        case transaction, script, loadedScript, function
+        case scriptInTransaction
+
+        var isScripted: Bool { self != .plain && self != .transaction }
+    }
+
+    let way: Way
+    let keys: [String]
+    let commands: [[String]]
+    /// Those that the commands and the way do not show.
+    var features: [Feature] = []
+    /// Parts of the errors that the client expects, besides those that any request may get during faults.
+    var expectedErrors: [String] = []
+    /// The bytes of the word `payloadWord`. Other words are text.
+    var payload: [UInt8] = []
+
+    static let payloadWord = "<payload>"
+
+    /// Calls each command of ARGV, which has the number of its words before it.
+    private static let callEach = """
+        local replies, at = {}, 1
+        while at <= #ARGV do
+            local count = tonumber(ARGV[at])
+            replies[#replies + 1] = redis.call(unpack(ARGV, at + 1, at + count))
+            at = at + count + 1
+        end
+        return replies
+        """
+    static let loadedScript = "-- loaded\n" + callEach
+    static let library = "#!lua name=ways\nredis.register_function('each', function(KEYS, ARGV)\n\(callEach)\nend)"
+
+    init(_ way: Way, keys: [String], _ commands: [[String]]) {
+        precondition(way != .plain || commands.count == 1, "a plain request is one command")
+        self.way = way
+        self.keys = keys
+        self.commands = commands
+    }
+
+    /// A command whose first argument is its key.
+    init(_ command: [String], _ way: Way = .plain) { self.init(way, keys: [command[1]], [command]) }
+
+    init(keyless command: [String]) { self.init(.plain, keys: [], [command]) }
+
+    init(script: String, keys: [String], _ arguments: [String] = [], features: [Feature] = []) {
+        self.init(.plain, keys: keys, [["EVAL", script, "\(keys.count)"] + keys + arguments])
+        self.features = features
+    }
+
+    func expecting(_ errors: String...) -> Request {
+        var request = self
+        request.expectedErrors += errors
+        return request
+    }
+
+    var allFeatures: [Feature] {
+        let own: [Feature] =
+            switch way {
+            case .plain: []
+            case .transaction: [.transaction]
+            case .script, .loadedScript: [.script]
+            case .function: [.function]
+            case .scriptInTransaction: [.script, .transaction]
+            }
+        return (commands.prefix(4).flatMap(Feature.of) + features + own)
+    }
+
+    /// The commands as they are sent. `hash` is that of `loadedScript`.
+    func sent(hash: String) -> [[String]] {
+        var arguments: [String] { ["\(keys.count)"] + keys + commands.flatMap { ["\($0.count)"] + $0 } }
+        return switch way {
+        case .plain: commands
+        case .transaction: [["MULTI"]] + commands + [["EXEC"]]
+        case .script: [["EVAL", Self.callEach] + arguments]
+        case .loadedScript: [["EVALSHA", hash] + arguments]
+        case .function: [["FCALL", "each"] + arguments]
+        case .scriptInTransaction: [["MULTI"], ["EVAL", Self.callEach] + arguments, ["EXEC"]]
+        }
+    }
+
+    func bytes(of command: [String]) -> [UInt8] {
+        guard !payload.isEmpty else { return RESPValue.request(command) }
+        return command.reduce(into: Array("*\(command.count)\r\n".utf8)) { bytes, word in
+            let content = word == Self.payloadWord ? payload : Array(word.utf8)
+            bytes += Array("$\(content.count)\r\n".utf8) + content + Array("\r\n".utf8)
+        }
+    }
+
+    /// One value for each command, from the replies to everything that was sent. An error of the whole request stands alone. Nil if a watched
+    /// key has changed.
+    func values(from replies: [RESPValue]) -> [RESPValue]? {
+        if let error = replies.first(where: { $0.errorText != nil }) { return [error] }
+        guard way != .plain, let last = replies.last else { return replies }
+        guard case .array(let values) = last else { return nil }
+        guard way == .scriptInTransaction, case .array(let inner)? = values.first else { return values }
+        return inner
+    }
+}
+
+/// What a client knows of a request afterwards.
+struct Response {
+    enum Fate {
+        case done
+        /// It has not happened, and never will.
+        case refused
+        /// It may have happened, or may still happen.
+        case unknown
+    }
+
+    let fate: Fate
+    /// One for each command, if the request is done.
+    var values: [RESPValue] = []
+    var error: String?
+    /// `EXEC` has answered null.
+    var isAborted = false
+    let sentAt: Instant
+    let answeredAt: Instant
+
+    var isDone: Bool { fate == .done }
+    var value: RESPValue { values.first ?? .null }
+}
+
+extension RESPValue {
+    var errorText: String? { if case .error(let text) = self { text } else { nil } }
+    var items: [RESPValue] { if case .array(let items) = self { items } else { [] } }
+    var number: Int? { if case .integer(let number) = self { Int(number) } else { text.flatMap { Int($0) } } }
+
+    /// All strings and numbers, in order, at any depth.
+    var words: [String] {
+        switch self {
+        case .array(let items): items.flatMap(\.words)
+        case .integer(let number): ["\(number)"]
+        case .simple, .bulk: text.map { [$0] } ?? []
+        case .error(let text): ["-" + text]
+        case .null: []
+        }
+    }
+}

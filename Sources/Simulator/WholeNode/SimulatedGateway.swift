@@ -1,0 +1,103 @@
+import Gateway
+import Loops
+import NIOCore
+import NIOEmbedded
+import Paxos
+import Replica
+import Sharding
+
+/// The production gateway and script engine of one process, on an embedded event loop that follows the node's clock.
+final class SimulatedGateway {
+    private unowned let life: NodeLife
+    let loop = EmbeddedEventLoop()
+    let scriptThread: VirtualScriptThread
+    let engine: ScriptEngine
+    /// Nil until the router exists.
+    private(set) var gateway: Gateway?
+    private var sockets: [ClientSocket] = []
+    private var channels: [EmbeddedChannel] = []
+    private var isTicking = false
+    private let wallClock: @Sendable () -> UInt64
+    private let random: @Sendable () -> UInt64
+
+    /// The embedded loop does not say when its next timer is due.
+    private static let tick = TimeSpan.milliseconds(4)
+
+    init(_ life: NodeLife) {
+        self.life = life
+        let node = NIOLoopBound(life.node, eventLoop: loop)
+        wallClock = { node.value.wallClockMicroseconds }
+        random = { node.value.random.next() }
+        scriptThread = VirtualScriptThread(life)
+        engine = ScriptEngine(
+            cluster: life.simulation.map(at: life.node.id), limits: life.simulation.limits.gateway, wallClockMicroseconds: wallClock,
+            thread: ScriptThreadPort(scriptThread, on: loop), random: random)
+        loop.advanceTime(to: life.node.uptime)
+    }
+
+    func start(_ router: Router) {
+        let (simulation, node, loops) = (life.simulation, life.node, LoopSet([loop]))
+        let shared = SharedGateway(loops: loops, settings: simulation.cluster.settings, limits: simulation.limits.gateway)
+        gateway = Gateway(
+            loop: Loop(0, of: loops), shared: shared, service: router, address: node.description.client, version: "simulated",
+            wallClockMicroseconds: wallClock, scriptEngine: engine,
+            broadcast: { [unowned simulation, unowned node] in simulation.network.send($0, from: node) }, random: random)
+        useUsers()
+    }
+
+    /// Reads the node's users again.
+    func useUsers() {
+        do { gateway?.use(try Users(text: life.node.usersText)) } catch { life.simulation.fail("users: \(error)") }
+    }
+
+    /// Runs the tasks and timers that are due.
+    func runLoop() {
+        loop.advanceTime(to: life.node.uptime)
+        guard !isTicking, sockets.contains(where: \.awaitsReplies) else { return }
+        isTicking = true
+        life.simulation.after(Self.tick) { [weak self] in
+            self?.isTicking = false
+            self?.life.perform {}
+        }
+    }
+
+    /// Returns the channel of a new connection.
+    func accept(_ socket: ClientSocket) -> EmbeddedChannel? {
+        guard let gateway, let address = try? SocketAddress(ipAddress: "10.0.1.1", port: 50_000) else { return nil }
+        sockets.removeAll { !$0.isOpen }
+        sockets.append(socket)
+        let channel = EmbeddedChannel(handlers: [SocketHandler(socket), ClientHandler(gateway: gateway)], loop: loop)
+        channel.connect(to: address, promise: nil)
+        channels.removeAll { !$0.isActive }
+        channels.append(channel)
+        return channel
+    }
+
+    /// The process has ended.
+    func release() {
+        scriptThread.end()
+        for channel in channels where channel.isActive { channel.close(promise: nil) }
+        try? loop.syncShutdownGracefully()
+        (sockets, channels, gateway) = ([], [], nil)
+    }
+}
+
+/// Takes what the gateway writes to a client.
+private final class SocketHandler: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    private let socket: ClientSocket
+
+    init(_ socket: ClientSocket) { self.socket = socket }
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        socket.nodeWrote(unwrapOutboundIn(data))
+        promise?.succeed()
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        socket.nodeClosed()
+        context.fireChannelInactive()
+    }
+}

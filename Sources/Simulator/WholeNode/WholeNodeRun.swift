@@ -1,0 +1,159 @@
+import Paxos
+import RESP
+import Replica
+import Sharding
+
+/// The course of a run of whole nodes, and what its programs share.
+final class WholeNodeRun {
+    unowned let simulation: Simulation
+    let plan: ClusterPlan
+    let thinkTime: ClosedRange<Int64>
+    var meetings: Meetings
+    /// The newest epoch that the map's group has.
+    var epoch = 0
+    var isRestored = false
+    /// While this holds, clients begin no request.
+    var holdsClients = false
+    /// Nil until `Request.loadedScript` is loaded.
+    private(set) var scriptHash: String?
+    private var hasLibrary = false
+    private var programs: [Program] = []
+    private var clients: [Program] = []
+    private(set) var requestsUnderWay = 0
+    private var random: SeededRandom
+    private var faultsEndedAt = Instant.distantFuture
+    private var tagCount = 0
+
+    /// For so long after the faults, and after its own start, something may keep failing.
+    private static let recoveryTime = TimeSpan.milliseconds(30_000)
+
+    init(_ simulation: Simulation, _ plan: ClusterPlan) {
+        self.simulation = simulation
+        self.plan = plan
+        random = SeededRandom(seed: simulation.options.seed, .programs)
+        thinkTime = random.pick([5...120, 20...250, 20...250, 50...500])
+        meetings = Meetings(familyCount: plan.familyCount)
+    }
+
+    func play() {
+        let (options, faults) = (simulation.options, FaultSchedule(simulation))
+        simulation.faults = faults
+        let drawnLoad = random.span(3_000...7_000, unit: 1_000_000)
+        let load = options.omissions.loadMilliseconds.map { TimeSpan.milliseconds(Int64($0)) } ?? drawnLoad
+        simulation.observe(
+            .began(nodes: simulation.nodes.count, shards: simulation.cluster.shards.count - 1, loadMilliseconds: Int(load.milliseconds)))
+        for node in simulation.nodes { simulation.after(node.random.span(0...50, unit: 1_000_000)) { node.start() } }
+        simulation.run(for: random.span(300...1_000, unit: 1_000_000))
+        simulation.watchTables()
+        let workloads = WorkloadKind.drawn(for: self, &random)
+        startClient("loader") { [unowned self] in try loadScripts($0) }
+        for workload in workloads { workload.start() }
+        let applying = start("operator") { try Operator($0).run() }
+        faults.start()
+        simulation.run(for: load)
+        faults.stop(down: [])
+        faultsEndedAt = simulation.now
+        // Splits and moves have to end beside the load, unless the seed has drawn queues that the load fills.
+        simulation.isUnderLoad = simulation.limits.hasUsualQueues
+        finish([applying])
+        simulation.isUnderLoad = false
+        finish(clients)
+        // By then every write that was in doubt has happened, or never will.
+        simulation.run(for: simulation.cluster.settings.requestTimeout)
+        for node in simulation.nodes { finish(workloads.map { workload in start("audit") { try workload.audit($0, at: node) } }) }
+        simulation.finish()
+        simulation.statistics.pairs = meetings.pairs
+    }
+
+    func end() {
+        for program in programs { program.end() }
+        (programs, clients) = ([], [])
+    }
+
+    /// Programs limit their own waits.
+    private func finish(_ programs: [Program]) {
+        while simulation.violations.isEmpty, !programs.allSatisfy(\.isFinished) { simulation.run(for: .milliseconds(100)) }
+    }
+
+    private func start(_ name: String, _ body: @escaping (Program) throws -> Void) -> Program {
+        let number = programs.count
+        let program = Program(self, name: "\(name) \(number)", random: SeededRandom(seed: simulation.options.seed, .program(number)), body)
+        programs.append(program)
+        return program
+    }
+
+    /// `body` has to return soon after the load has ended.
+    func startClient(_ name: String, count: Int = 1, _ body: @escaping (Program) throws -> Void) {
+        for _ in 0..<count { clients.append(start(name, body)) }
+    }
+
+    private func loadScripts(_ program: Program) throws {
+        let connection = ClientConnection(program)
+        scriptHash = try connection.insist(Request(keyless: ["SCRIPT", "LOAD", Request.loadedScript])).value.text
+        try connection.insist(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", Request.library]))
+        hasLibrary = true
+    }
+
+    // MARK: For programs
+
+    func isOverdue(since start: Instant) -> Bool {
+        faultsEndedAt < .distantFuture && simulation.now > max(start, faultsEndedAt) + Self.recoveryTime
+    }
+
+    /// Whether every node runs the newest release, and every group that has a leader has the newest feature level.
+    var hasNewestLevel: Bool {
+        simulation.nodes.allSatisfy(\.isUpgraded)
+            && simulation.cluster.shards.indices.allSatisfy { ordinal in
+                simulation.votes[ordinal].configurations.isEmpty
+                    || simulation.leader(ofShard: ordinal)?.life?.shards[ordinal].server.report.level == .newest
+            }
+    }
+
+    /// A word that no other call returns.
+    func newTag(_ prefix: String) -> String {
+        tagCount += 1
+        return "\(prefix)\(tagCount)"
+    }
+
+    /// A way that can carry so many commands.
+    func way(_ program: Program, commandCount: Int = 1) -> Request.Way {
+        var ways: [Request.Way] = [.transaction, .transaction, .script, .script, .scriptInTransaction]
+        if commandCount == 1 { ways += [.plain, .plain, .plain, .plain, .plain] }
+        if scriptHash != nil { ways.append(.loadedScript) }
+        if hasLibrary { ways.append(.function) }
+        return program.random.pick(ways)
+    }
+
+    func admit(_ program: Program) throws {
+        guard isClient(program) else { return }
+        try program.sleep { !holdsClients }
+        requestsUnderWay += 1
+    }
+
+    func release(_ program: Program) { if isClient(program) { requestsUnderWay -= 1 } }
+
+    private func isClient(_ program: Program) -> Bool { clients.contains { $0 === program } }
+
+    func record(_ request: Request, _ response: Response, _ features: [Feature]) {
+        switch response.fate {
+        case .done:
+            simulation.statistics.commandsAcknowledged += 1
+            simulation.statistics.commands[request.commands[0][0], default: 0] += 1
+            if features.contains(.localRead) { simulation.statistics.localReads += 1 }
+        case .refused: simulation.statistics.definiteFailures += 1
+        case .unknown: simulation.statistics.indeterminateFailures += 1
+        }
+        let isExpected =
+            response.isAborted || response.error.map { error in request.expectedErrors.contains { error.contains($0) } } ?? false
+        guard response.isDone || isExpected, request.commands[0][0] != "DECREE" else { return }
+        let families = request.keys.first?.utf8.first.map { [Int($0) - Int(UInt8(ascii: "a"))] }
+        meetings.add(request.allFeatures + features, families: families, from: response.sentAt, to: response.answeredAt)
+    }
+
+    /// Records something that happens to one group, or to all, at this moment.
+    func record(_ feature: Feature, ordinal: Int? = nil) {
+        let group = ordinal.flatMap { simulation.group($0, in: plan.maps[epoch]) }
+        guard group?.id != ClusterDescription.mapID else { return }
+        meetings.add([feature], families: group.map { plan.families(in: $0.keys) }, from: simulation.now, to: simulation.now)
+    }
+}

@@ -1,0 +1,34 @@
+import RESP
+import Sharding
+
+/// A client writes keys of every family into a database of its own, and empties it. The keys are gone then. The other workloads check that
+/// their databases keep theirs.
+final class FlushWorkload: NodeWorkload {
+    private let space: Keyspace
+    private var flushed: [String] = []
+
+    init(_ space: Keyspace) {
+        self.space = Keyspace(run: space.run, family: space.family, database: WorkloadKind.flushedDatabase, name: space.name)
+    }
+
+    func start() {
+        space.repeating(needsNewestLevel: true) { [self] program, connection in
+            let keys = (0..<space.run.plan.familyCount).map { space.key(space.run.newTag("k"), family: $0) }
+            let written = zip(keys, try connection.send(keys.map { Request(["SET", $0, "1"]) })).filter(\.1.isDone).map(\.0)
+            let flusher = space.connection(program)
+            guard try flusher.send(Request(keyless: ["FLUSHDB"])).isDone, !written.isEmpty else { return }
+            flushed += written
+            try check(
+                connection.send(Request(["EXISTS"] + written)), "\(written), flushed at \(flusher.node?.description.name ?? "")", program)
+        }
+    }
+
+    private func check(_ response: Response, _ keys: String, _ program: Program) throws {
+        try program.expect(response.value.number ?? 0 == 0, "flush: \(response.value.words) keys exist after FLUSHDB, of \(keys)")
+    }
+
+    func audit(_ program: Program, at node: SimulatedNode) throws {
+        guard !flushed.isEmpty else { return }
+        try check(space.connection(program, at: node).insist(Request(["EXISTS"] + flushed.suffix(200))), "all", program)
+    }
+}

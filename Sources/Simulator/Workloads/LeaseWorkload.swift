@@ -1,0 +1,62 @@
+import Paxos
+import RESP
+import Sharding
+
+/// Clients renew the TTL of a key, or of fields, in time. What they renew lives on, and no node announces it as expired.
+final class LeaseWorkload: NodeWorkload {
+    private let space: Keyspace
+    /// Until when each key certainly lives. A client gives a key up once that time has passed.
+    private var livesUntil: [String: Instant] = [:]
+
+    /// Right clocks differ by 100 ms, and a new leader may have heard of the group's time late.
+    private static let clockError = TimeSpan.milliseconds(300)
+
+    init(_ space: Keyspace) { self.space = space }
+
+    func start() {
+        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in try hold(program, connection) }
+        guard !space.run.simulation.cluster.settings.keyspaceEvents.isEmpty else { return }
+        for node in space.run.simulation.nodes { space.run.startClient("subscriber") { [self] in try listen($0, at: node) } }
+    }
+
+    private func isAlive(_ key: String, _ program: Program) -> Bool {
+        program.now < min(livesUntil[key] ?? .zero, program.simulation.clocksAreRightUntil)
+    }
+
+    private func hold(_ program: Program, _ connection: ClientConnection) throws {
+        let (key, lifetime) = (space.key(space.run.newTag("lease")), program.random.pick([600, 900, 1_500] as [Int64]))
+        let fields = (0..<program.random.pick([1, 6, 20])).map { "f\($0)" }
+        let (create, renew) =
+            switch program.random.below(3) {
+            case 0: (["SET", key, "held"], ["PEXPIRE", key, "\(lifetime)"])
+            case 1: (["SADD", key] + fields, ["PEXPIRE", key, "\(lifetime)"])
+            default:
+                (["HSET", key] + fields.flatMap { [$0, "held"] }, ["HPEXPIRE", key, "\(lifetime)", "FIELDS", "\(fields.count)"] + fields)
+            }
+        var response = try connection.send(Request(space.run.way(program, commandCount: 2), keys: [key], [create, renew]))
+        guard response.isDone else { return }
+        repeat {
+            if response.isDone { livesUntil[key] = response.sentAt + .milliseconds(lifetime * 97 / 100) - Self.clockError }
+            try program.sleep(.milliseconds(lifetime / 6))
+            response = try connection.send(Request(renew, space.run.way(program)))
+            guard isAlive(key, program) else { return }
+            try program.expect(
+                response.value.words.allSatisfy { $0 == "1" },
+                "expiry: \(key) was renewed in time, and \(renew[0]) gives \(response.value.words)")
+        } while program.simulation.isUnderLoad
+    }
+
+    private func listen(_ program: Program, at node: SimulatedNode) throws {
+        let connection = ClientConnection(program, at: node)
+        while try program.think() {
+            guard try connection.send(Request(keyless: ["SUBSCRIBE", "__keyevent@\(space.database)__:expired"])).isDone else { continue }
+            while connection.isConnected, program.simulation.isUnderLoad {
+                guard let key = try connection.message(within: .milliseconds(300))?.words.last else { continue }
+                try program.expect(!isAlive(key, program), "expiry: \(node.id) announces \(key) as expired, and it was renewed in time")
+            }
+        }
+    }
+
+    /// The check at the end of the run finds leases that do not expire.
+    func audit(_ program: Program, at node: SimulatedNode) {}
+}

@@ -1,0 +1,45 @@
+import Paxos
+import RESP
+import Sharding
+
+/// A script takes a lock only if `KEYS`, `SCAN` or `DBSIZE` finds no holder. Scripts are atomic, so there is never more than one.
+final class ListingWorkload: NodeWorkload {
+    private let space: Keyspace
+    private let keys: [String]
+
+    private static let counts = [
+        "#redis.call('KEYS', '*')", "redis.call('DBSIZE')", "#redis.call('SCAN', 0, 'COUNT', 4000)[2]",
+    ]
+
+    /// A script that lists keys runs only while the cluster has one shard. That one keeps the first family.
+    init(_ space: Keyspace) {
+        self.space = Keyspace(run: space.run, family: 0, database: WorkloadKind.listingDatabase, name: space.name)
+        keys = (0..<3).map { space.key("holder\($0)", family: 0) }
+    }
+
+    func start() {
+        for key in keys {
+            space.repeating(needsNewestLevel: true) { [self] program, connection in
+                guard space.run.plan.maps[space.run.epoch].shards.count == 1 || program.random.isTrue(perMille: 100) else { return }
+                // Clients that wait for the same moment race for the lock.
+                try program.sleep(.milliseconds(200 - Int64(program.now.nanoseconds / 1_000_000 % 200)))
+                let source = "if \(program.random.pick(Self.counts)) > 0 then return 0 end redis.call('SET', KEYS[1], 1) return 1"
+                let response = try connection.send(
+                    Request(script: source, keys: [key], features: [.allKeys, .string]).expecting("CROSSSHARD"))
+                guard response.value.number == 1 || response.fate == .unknown else { return }
+                try program.sleep(milliseconds: 0...50)
+                try check(connection.send(Request(["EXISTS"] + keys)), program)
+                try connection.insist(Request(["DEL", key]))
+            }
+        }
+    }
+
+    private func check(_ response: Response, _ program: Program) throws {
+        try program.expect(
+            response.value.number ?? 0 <= 1, "atomicity: \(response.value.words) scripts have found no key, and written theirs")
+    }
+
+    func audit(_ program: Program, at node: SimulatedNode) throws {
+        try check(space.connection(program, at: node).insist(Request(["EXISTS"] + keys)), program)
+    }
+}

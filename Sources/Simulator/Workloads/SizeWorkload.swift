@@ -1,0 +1,116 @@
+import Gateway
+import RESP
+import Sharding
+
+/// Sends keys, values, commands, transactions and libraries near their limits, which the run has scaled down. What is within a limit works, and
+/// what is beyond it is refused whole. `ShardLife` checks that no accepted request becomes an entry that a message can't carry.
+final class SizeWorkload: NodeWorkload {
+    private let space: Keyspace
+    private let settings: ClusterSettings
+    private let commandBytesMax: Int
+
+    private static let overLimit = "limit"
+
+    init(_ space: Keyspace) {
+        self.space = space
+        settings = space.run.simulation.cluster.settings
+        commandBytesMax = space.run.simulation.limits.gateway.commandBytesMax
+    }
+
+    func start() {
+        space.repeating { [self] program, connection in
+            switch program.random.below(8) {
+            case 0, 1: try sendKey(program, connection)
+            case 2: try sendValue(program, connection)
+            case 3, 4: try sendManyCommands(program, connection)
+            case 5: try sendLargeCommand(program, connection)
+            case 6: try sendDumps(program, connection)
+            default: try sendLibrary(program, connection)
+            }
+            try program.sleep(milliseconds: 100...500)
+        }
+    }
+
+    /// `isWithin` is nil where only the size of the encoded form decides.
+    private func send(_ request: Request, isWithin: Bool?, _ program: Program, _ connection: ClientConnection) throws -> Response {
+        var request = isWithin == true ? request : request.expecting(Self.overLimit)
+        request.features = [.sizeLimit]
+        let response = try connection.send(request)
+        try program.expect(
+            isWithin != false || !response.isDone, "limits: \(request.way) \(request.commands[0][0]) is too large, and succeeds")
+        return response
+    }
+
+    private func padded(_ text: String, to count: Int) -> String { text + String(repeating: ".", count: max(0, count - text.utf8.count)) }
+
+    private func sendKey(_ program: Program, _ connection: ClientConnection) throws {
+        let excess = program.random.pick([-1, 0, 0, 1, 70_000])
+        let key = padded(space.key("key"), to: settings.keyBytesMax + excess)
+        let request = Request(space.run.way(program, commandCount: 2), keys: [key], [["SET", key, "1"], ["GETDEL", key]])
+        let response = try send(request, isWithin: excess <= 0, program, connection)
+        try program.expect(!response.isDone || response.values[1].text == "1", "limits: a key of \(key.utf8.count) bytes loses its value")
+    }
+
+    private func sendValue(_ program: Program, _ connection: ClientConnection) throws {
+        let (key, excess) = (space.key(space.run.newTag("value")), program.random.pick([-1, 0, 1]))
+        let value = padded(key, to: settings.valueBytesMax + excess)
+        let (write, take) = program.random.pick([("SET", "GETDEL"), ("RPUSH", "LPOP"), ("SADD", "SPOP")])
+        guard try send(Request([write, key, value], space.run.way(program)), isWithin: excess <= 0, program, connection).isDone else {
+            return
+        }
+        let response = try connection.send(Request([take, key]))
+        try program.expect(
+            !response.isDone || response.value.text == value, "limits: \(key) does not have its value of \(value.utf8.count) bytes")
+    }
+
+    /// Short commands grow most when they are encoded.
+    private func sendManyCommands(_ program: Program, _ connection: ClientConnection) throws {
+        let key = ClusterPlan.letter(space.family) + space.run.newTag("")
+        let (command, length) = program.random.pick([(["XADD", key, "*", "a", "1"], "XLEN"), (["RPUSH", key, "1"], "LLEN")])
+        let count = commandBytesMax / command.reduce(0) { $0 + $1.utf8.count + 3 } * program.random.pick([30, 60, 90, 99, 140]) / 100
+        try sendWhole(
+            Request(.transaction, keys: [key], Array(repeating: command, count: count)), [length, key], count, program, connection)
+    }
+
+    private func sendLargeCommand(_ program: Program, _ connection: ClientConnection) throws {
+        let (key, element) = (space.key(space.run.newTag("large")), padded("", to: 500))
+        let count = commandBytesMax / 500 + program.random.pick([-8, -1, 0, 1, 40])
+        let request = Request(["RPUSH", key] + Array(repeating: element, count: count), space.run.way(program))
+        try sendWhole(request, ["LLEN", key], count, program, connection)
+    }
+
+    /// A dump is shorter than the elements that it stands for.
+    private func sendDumps(_ program: Program, _ connection: ClientConnection) throws {
+        let (source, key, count) = (space.key(space.run.newTag("source")), space.key(space.run.newTag("restored")), 60)
+        let commands = [["ZADD", source] + (0..<count).flatMap { ["\($0)", "\($0)"] }, ["DUMP", source], ["DEL", source]]
+        guard case .bulk(let dump)? = try connection.send(Request(.transaction, keys: [source], commands)).values.dropFirst().first else {
+            return
+        }
+        let copies = commandBytesMax / (dump.count + 60) * program.random.pick([20, 50, 95]) / 100
+        var request = Request(
+            .transaction, keys: [key], Array(repeating: ["RESTORE", key, "0", Request.payloadWord, "REPLACE"], count: copies))
+        request.payload = dump
+        try sendWhole(request, ["ZCARD", key], count, program, connection)
+    }
+
+    /// Checks that the request has made all `count` elements or none, and deletes them.
+    private func sendWhole(_ request: Request, _ length: [String], _ count: Int, _ program: Program, _ connection: ClientConnection) throws
+    {
+        let fate = try send(request, isWithin: nil, program, connection).fate
+        let possible = fate == .done ? [count] : fate == .refused ? [0] : [0, count]
+        guard let found = try connection.send(Request(.transaction, keys: [length[1]], [length, ["DEL", length[1]]])).value.number else {
+            return
+        }
+        try program.expect(possible.contains(found), "limits: a request for \(count) elements is \(fate), and \(length[1]) has \(found)")
+    }
+
+    private func sendLibrary(_ program: Program, _ connection: ClientConnection) throws {
+        let percent = program.random.pick([40, 95, 105, 250])
+        let source = padded(
+            "#!lua name=large\nredis.register_function('large', function() return 1 end)\n-- ", to: commandBytesMax * percent / 100)
+        _ = try send(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source]), isWithin: percent < 50 ? true : nil, program, connection)
+    }
+
+    /// The other workloads find a shard that has stopped.
+    func audit(_ program: Program, at node: SimulatedNode) {}
+}

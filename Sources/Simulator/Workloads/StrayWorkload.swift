@@ -1,0 +1,34 @@
+import RESP
+
+/// Scripts read a key of another family than the one that they name. They fail once the families are in different shards. Such a refusal must
+/// not change where the node looks for the named key.
+final class StrayWorkload: NodeWorkload {
+    private let space: Keyspace
+    private var keys: [String] = []
+
+    init(_ space: Keyspace) { self.space = space }
+
+    func start() {
+        space.repeating { [self] program, connection in
+            while keys.count < space.run.plan.familyCount {
+                let key = space.key("anchor", family: keys.count)
+                try connection.insist(Request(["SET", key, key]))
+                keys.append(key)
+            }
+            let pair = keys.shuffled(using: &program.random)
+            let stray = Request(.script, keys: [pair[0]], [["GET", pair[1]]]).expecting("CROSSSHARD")
+            for (key, response) in zip([pair[1], pair[0]], try connection.send([stray, Request(["GET", pair[0]])])) where response.isDone {
+                try check(response, key, program)
+            }
+        }
+    }
+
+    private func check(_ response: Response, _ key: String, _ program: Program) throws {
+        try program.expect(response.value.text == key, "reachability: \(key) was written, and is read as \(response.value.words)")
+    }
+
+    func audit(_ program: Program, at node: SimulatedNode) throws {
+        let connection = space.connection(program, at: node)
+        for key in keys { try check(connection.insist(Request(["GET", key])), key, program) }
+    }
+}

@@ -1,0 +1,63 @@
+import Paxos
+import RESP
+
+/// A user has rights to some keys. It reaches no other key in any way, and gets nothing from a key whose right it has lost while it waited.
+final class UserWorkload: NodeWorkload {
+    private let space: Keyspace
+    private let login = ["limited", "password"]
+
+    static let everybody = "user default on nopass ~* &* +@all"
+
+    init(_ space: Keyspace) { self.space = space }
+
+    func start() {
+        for node in space.run.simulation.nodes { grant(["open*", "queue*"], at: node) }
+        space.repeating { [self] program, _ in
+            let connection = ClientConnection(program, database: space.database, login: login)
+            if program.random.isTrue(perMille: 250) { try loseRight(program, connection) } else { try reach(program, connection) }
+        }
+    }
+
+    private func grant(_ patterns: [String], at node: SimulatedNode) {
+        let keys = patterns.map { "~" + space.key($0) }.joined(separator: " ")
+        node.usersText = "\(Self.everybody)\nuser \(login[0]) on >\(login[1]) \(keys) +@all"
+        space.run.simulation.after(.zero) { node.life?.perform { node.life?.host?.front.useUsers() } }
+    }
+
+    private func reach(_ program: Program, _ connection: ClientConnection) throws {
+        let (open, secret) = (space.key("open"), space.key("secret"))
+        let command = program.random.pick([
+            ["SET", secret, "1"], ["RPUSH", secret, "1"], ["COPY", open, secret], ["PFADD", secret, "1"], ["GET", secret],
+            ["DUMP", secret],
+        ])
+        let forbidden = Request(space.run.way(program), keys: [open], [command]).expecting("NOPERM", "No permissions")
+        let responses = try connection.send([Request(["INCR", open], space.run.way(program)), forbidden])
+        try program.expect(!responses[1].isDone, "rights: \(login[0]) has carried out \(command) as \(forbidden.way)")
+    }
+
+    private func loseRight(_ program: Program, _ connection: ClientConnection) throws {
+        guard try connection.send(Request(keyless: ["PING"])).isDone, let node = connection.node else { return }
+        let key = space.key(space.run.newTag("queue"))
+        var isOver = false
+        space.run.startClient("revoker") { [self] revoker in
+            try revoker.sleep(milliseconds: 50...200)
+            grant(["open*"], at: node)
+            // A process that is paused reads its users once it goes on.
+            try revoker.sleep(.milliseconds(1))
+            try revoker.sleep { node.life?.isPaused != true }
+            _ = try space.connection(revoker).send(
+                Request(.transaction, keys: [key], [["RPUSH", key, "hidden"], ["PEXPIRE", key, "1000"]]))
+            isOver = true
+        }
+        let response = try connection.send(Request(["BLPOP", key, "0.6"]).expecting("NOPERM"))
+        try program.expect(
+            response.value.words.isEmpty, "rights: \(login[0]) has lost the right to \(key), and gets \(response.value.words)")
+        try program.sleep { isOver }
+        grant(["open*", "queue*"], at: node)
+    }
+
+    func audit(_ program: Program, at node: SimulatedNode) throws {
+        let count = try space.connection(program, at: node).insist(Request(["EXISTS", space.key("secret")])).value.number
+        try program.expect(count == 0, "rights: \(login[0]) has written \(space.key("secret"))")
+    }
+}

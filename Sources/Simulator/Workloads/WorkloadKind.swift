@@ -1,0 +1,73 @@
+import Paxos
+
+/// Clients of whole nodes that check their own answers. They know only what `docs/commands.md` promises.
+protocol NodeWorkload: AnyObject {
+    func start()
+    /// Checks the final state through one node. It runs for each node in turn, without faults or load.
+    func audit(_ program: Program, at node: SimulatedNode) throws
+}
+
+/// The keys of one workload.
+struct Keyspace {
+    unowned let run: WholeNodeRun
+    let family: Int
+    let database: Int
+    /// No other workload has it.
+    let name: String
+
+    func key(_ suffix: String, family: Int? = nil) -> String { "\(ClusterPlan.letter(family ?? self.family)):\(name):\(suffix)" }
+
+    func connection(_ program: Program, at node: SimulatedNode? = nil) -> ClientConnection {
+        ClientConnection(program, database: database, at: node)
+    }
+
+    /// Starts clients that repeat `step` until the load ends. Now and then each goes to another node.
+    func repeating(count: Int = 1, needsNewestLevel: Bool = false, _ step: @escaping (Program, ClientConnection) throws -> Void) {
+        run.startClient(name, count: count) { program in
+            let connection = connection(program)
+            if needsNewestLevel { try program.sleep { run.hasNewestLevel || !run.simulation.isUnderLoad } }
+            while try program.think() {
+                try step(program, connection)
+                if program.random.isTrue(perMille: 80) { connection.close() }
+            }
+        }
+    }
+}
+
+enum WorkloadKind: String, CaseIterable {
+    case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes
+
+    /// Databases that a single workload has to itself.
+    static let (listingDatabase, flushedDatabase) = (7, 9)
+
+    /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
+    static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [any NodeWorkload] {
+        let weighted: [WorkloadKind] = [.appends, .jobs, .jobs] + allCases.filter { $0 != .values && $0 != .sizes }
+        let kinds = [.values, .appends] + (run.plan.hasSmallSizes ? [.sizes] : []) + weighted.shuffled(using: &random).prefix(4)
+        let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
+        return kinds.enumerated().compactMap { index, kind in
+            let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
+            let space = Keyspace(run: run, family: family, database: random.pick([0, 0, 1, 15]), name: "\(kind)\(index)")
+            let variant = random.below(12)
+            return omitted.contains(kind.rawValue) ? nil : kind.workload(space, variant: variant)
+        }
+    }
+
+    private func workload(_ space: Keyspace, variant: Int) -> any NodeWorkload {
+        switch self {
+        case .values: ValueWorkload(space)
+        case .appends: AppendWorkload(space, variant: variant)
+        case .bank: BankWorkload(space, variant: variant)
+        case .jobs: JobWorkload(space, variant: variant)
+        case .windows: WindowWorkload(space)
+        case .leases: LeaseWorkload(space)
+        case .watches: WatchWorkload(space)
+        case .listing: ListingWorkload(space)
+        case .flushes: FlushWorkload(space)
+        case .strays: StrayWorkload(space)
+        case .libraries: LibraryWorkload(space)
+        case .users: UserWorkload(space)
+        case .sizes: SizeWorkload(space)
+        }
+    }
+}
