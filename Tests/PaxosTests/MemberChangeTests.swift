@@ -65,6 +65,16 @@ import Testing
         }
     }
 
+    @Test func aLearnerWhoseDirectoryIsGoneIsReplacedByTheNextOne() throws {
+        var fixture = try makeFixture()
+        let (leader, coming) = (try #require(fixture.leaderOfAll()), Self.all[3])
+        // The leader has heard only of the former directory.
+        fixture.wipe(coming, incarnation: 999)
+        fixture.step(leader, .membersWanted(nodes(1, 2, 3, 4)))
+        try move(&fixture, to: nodes(1, 2, 3, 4))
+        #expect(fixture[leader].configuration?.member(coming)?.incarnation == Incarnation(rawValue: 999))
+    }
+
     @Test func threeReplicasBecomeFiveAndThreeAgain() throws {
         var fixture = try makeFixture()
         try move(&fixture, to: nodes(1, 2, 3, 4, 5))

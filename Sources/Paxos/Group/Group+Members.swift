@@ -34,6 +34,10 @@ extension Group {
     /// Proposes the next configuration on the way, if it is time for one.
     mutating func changeMembers(to nodes: [NodeID], _ now: Instant, _ output: inout Output) {
         guard let newest = configurations.newest, !isChangeUnderWay else { return }
+        // A learner's directory may have been deleted before the leader took it in. It would never catch up, so its successor replaces it.
+        for learner in newest.members where !learner.isVoter && nodes.contains(learner.node) {
+            if case .proposed = propose(replacementOf: learner.node, now, &output) { return }
+        }
         let learners = nodes.filter { newest.member($0) == nil }.compactMap { peers.newcomer(at: $0) }.map { newcomer in
             Configuration.Member(node: newcomer.life.node, incarnation: newcomer.life.incarnation, isVoter: false)
         }

@@ -5,7 +5,7 @@ extension Group {
         output.notices.append(.replacement(of: node, propose(replacementOf: node, now, &output)))
     }
 
-    private mutating func propose(replacementOf node: NodeID, _ now: Instant, _ output: inout Output) -> ReplacementAnswer {
+    mutating func propose(replacementOf node: NodeID, _ now: Instant, _ output: inout Output) -> ReplacementAnswer {
         guard let current = leadership, current.isReady, current.transfer == nil else { return .refused(.doesNotLead) }
         guard let newest = configurations.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
