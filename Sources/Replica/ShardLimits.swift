@@ -18,6 +18,8 @@ package struct ShardLimits: Hashable, Sendable {
     package var proceduresMax = 1024
     /// Elements of a collection that are read at once while keys move to another shard.
     package var movedElementsMax = 4096
+    /// The bytes of rows that one entry moves. A single larger part goes alone.
+    package var movedBytesMax: Int = 256 << 10
     /// How long the node's session lives without a command, by the log's stamps. The client keeps an idle session alive after a third of
     /// it.
     package var sessionTimeToLive = TimeSpan.milliseconds(600_000)

@@ -35,7 +35,7 @@ package final class KeySender {
         private(set) var count: Int
         let max: Int
 
-        mutating func adapt(to itemCount: Int, of byteCount: Int) {
+        mutating func adapt(to itemCount: Int, of byteCount: Int, bytesAtOnce: Int) {
             guard itemCount > 0 else { return }
             count = min(Swift.max(itemCount * bytesAtOnce / Swift.max(byteCount, 1), 1), 2 * count, max)
         }
@@ -44,7 +44,7 @@ package final class KeySender {
     private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
 
     /// One write of the receiver takes so many bytes, or a single larger part.
-    private static let bytesAtOnce = 256 << 10
+    private let bytesAtOnce: Int
     /// A collection with fewer elements is copied whole, and again after each change.
     private static let firstElementsMax: Int = 256
     /// More changed keys do not wait in memory.
@@ -97,7 +97,11 @@ package final class KeySender {
     private var slotsUsed: UInt64 = 0
 
     /// A write of a client is held back for `holdMax` at most.
-    package init(_ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, elementsAtOnce: Int, holdMax: TimeSpan) {
+    package init(
+        _ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, elementsAtOnce: Int,
+        bytesAtOnce: Int = ShardLimits().movedBytesMax, holdMax: TimeSpan
+    ) {
+        self.bytesAtOnce = bytesAtOnce
         firstElementCount = min(elementsAtOnce, Self.firstElementsMax)
         elementBatch = BatchSize(count: firstElementCount, max: elementsAtOnce)
         throttle = WriteThrottle(holdMax: holdMax)
@@ -363,7 +367,7 @@ package final class KeySender {
             }
             copiedCount += names.count
             readCollections(new) { [self] in
-                keyBatch.adapt(to: names.count, of: outboxBytes)
+                keyBatch.adapt(to: names.count, of: outboxBytes, bytesAtOnce: bytesAtOnce)
                 goOn()
             }
         }
@@ -394,7 +398,7 @@ package final class KeySender {
         readElements([(id, ElementRange(from: next, to: Self.allPlaces.upper), limit)]) { [self] found in
             collections.advance(id, to: found[0].count == limit ? found[0].last.map { $0.place + [0] } : nil)
             append(found[0].map { .init(place: $0.place, value: $0.value) }, of: key)
-            elementBatch.adapt(to: found[0].count, of: outboxBytes)
+            elementBatch.adapt(to: found[0].count, of: outboxBytes, bytesAtOnce: bytesAtOnce)
             goOn()
         }
     }
@@ -407,7 +411,7 @@ package final class KeySender {
                 append((start...end).map { .init(place: taken[$0].change.place, value: found[$0].first?.value) }, of: taken[end].key)
                 start = end + 1
             }
-            elementBatch.adapt(to: taken.count, of: outboxBytes)
+            elementBatch.adapt(to: taken.count, of: outboxBytes, bytesAtOnce: bytesAtOnce)
             goOn()
         }
     }
@@ -433,7 +437,7 @@ package final class KeySender {
         var (part, partBytes) = ([TransferredRow.ChangedElement](), 0)
         for change in changes {
             let byteCount = change.place.count + (change.value?.count ?? 0)
-            if partBytes + byteCount > Self.bytesAtOnce, !part.isEmpty {
+            if partBytes + byteCount > bytesAtOnce, !part.isEmpty {
                 outbox.append(.elements(key: key, part))
                 (part, partBytes) = ([], 0)
             }
@@ -446,7 +450,7 @@ package final class KeySender {
     private func sendRows() {
         var rows: [TransferredRow] = []
         var byteCount = 0
-        while let next = outbox.first, rows.isEmpty || byteCount + next.byteCount <= Self.bytesAtOnce {
+        while let next = outbox.first, rows.isEmpty || byteCount + next.byteCount <= bytesAtOnce {
             byteCount += next.byteCount
             rows.append(outbox.removeFirst())
         }

@@ -18,7 +18,8 @@ extension ShardServer {
                     other.execute(command, isLocal: false, completion: completion)
                 }, time: { [unowned self] in replica.groupTime ?? 0 })
             return KeySender(
-                receiver, access, timing, elementsAtOnce: settings.limits.movedElementsMax, holdMax: settings.cluster.requestTimeout / 4)
+                receiver, access, timing, elementsAtOnce: settings.limits.movedElementsMax, bytesAtOnce: settings.limits.movedBytesMax,
+                holdMax: settings.cluster.requestTimeout / 4)
         }
         return KeySenders(settings.receivers.map(makeSender), hasKeys: settings.shard.source == nil, timing) { [unowned self] in
             execute(.query(.transfers), isLocal: false, completion: $0)

@@ -45,11 +45,10 @@ extension Simulation {
         return nil
     }
 
-    /// No request of a client may become an entry that a message can't carry. Rows that move have a bound of their own, which no run scales down.
+    /// An entry that no message can carry would stop its shard.
     func sizeProblem(_ entries: [SlottedEntry]) -> String? {
         for row in entries {
             guard case .command(let bytes) = row.entry.content, bytes.count > limits.messageBytesMax else { continue }
-            if case .transfer? = try? SessionCommand(bytes: bytes).mutation { continue }
             return "bounds: the entry of slot \(row.slot) has \(bytes.count) bytes, and a message carries \(limits.messageBytesMax)"
         }
         return nil

@@ -25,7 +25,7 @@ final class WholeNodeRun {
     private var tagCount = 0
 
     /// For so long after the faults, and after its own start, something may keep failing.
-    private static let recoveryTime = TimeSpan.milliseconds(30_000)
+    private static let recoveryTime = TimeSpan.milliseconds(20_000)
 
     init(_ simulation: Simulation, _ plan: ClusterPlan) {
         self.simulation = simulation
@@ -58,6 +58,7 @@ final class WholeNodeRun {
         finish([applying])
         simulation.isUnderLoad = false
         finish(clients)
+        if random.isTrue(perMille: 200) { finish([start("restarter") { [unowned self] in try restartEachNode($0) }]) }
         // By then every write that was in doubt has happened, or never will.
         simulation.run(for: simulation.cluster.settings.requestTimeout)
         for node in simulation.nodes { finish(workloads.map { workload in start("audit") { try workload.audit($0, at: node) } }) }
@@ -92,6 +93,23 @@ final class WholeNodeRun {
         scriptHash = try connection.insist(Request(keyless: ["SCRIPT", "LOAD", Request.loadedScript])).value.text
         try connection.insist(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", Request.library]))
         hasLibrary = true
+    }
+
+    /// Each node is back before its peers miss it. They still have to tell it their scripts.
+    private func restartEachNode(_ program: Program) throws {
+        let source = "return 'kept'"
+        let hash = try ClientConnection(program).insist(Request(keyless: ["SCRIPT", "LOAD", source])).value.text ?? ""
+        for node in simulation.nodes {
+            try program.sleep(.milliseconds(1_500))
+            simulation.after(.zero) { node.stop(power: false) }
+            simulation.after(.milliseconds(20)) { node.start() }
+        }
+        try program.sleep(.milliseconds(1_500))
+        for node in simulation.nodes {
+            let isKnown = try ClientConnection(program, at: node).insist(Request(keyless: ["SCRIPT", "EXISTS", hash])).value.words == ["1"]
+            try program.expect(isKnown, "scripts: \(node.id) has lost a loaded script in a rolling restart")
+        }
+        simulation.count("rolling restart")
     }
 
     // MARK: For programs

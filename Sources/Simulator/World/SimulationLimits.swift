@@ -74,6 +74,7 @@ struct SimulationLimits {
         guard plan.hasSmallSizes else { return }
         gateway.commandBytesMax = 16 << 10
         shard.remoteAnswerBytesMax = 30 << 10
+        shard.movedBytesMax = 4 << 10
     }
 
     /// In most seeds the log is compacted soon enough that a node which was away needs a snapshot.

@@ -1,0 +1,23 @@
+import Simulator
+import Testing
+
+private func wholeNodes(seed: UInt64, profile: Profile) -> SimulationOptions {
+    var options = SimulationOptions(seed: seed, profile: profile)
+    options.isWholeNode = true
+    return options
+}
+
+@Suite("Whole nodes with gateways and scripts")
+struct WholeNodeTests {
+    /// Scripts, clients and the gateway's timers all run from the seed.
+    @Test func oneSeedIsOneRun() {
+        var options = wholeNodes(seed: 5, profile: .wan)
+        options.omissions.loadMilliseconds = 2_000
+        let first = Simulation.run(options)
+        options.keepsTranscript = true
+        let second = Simulation.run(options)
+        #expect(first.digest == second.digest)
+        #expect(first.statistics == second.statistics)
+        #expect(first.statistics.pairs.metCount > 10)
+    }
+}
