@@ -9,8 +9,6 @@ final class SizeWorkload: NodeWorkload {
     private let settings: ClusterSettings
     private let commandBytesMax: Int
 
-    private static let overLimit = "limit"
-
     init(_ space: Keyspace) {
         self.space = space
         settings = space.run.simulation.cluster.settings
@@ -33,7 +31,7 @@ final class SizeWorkload: NodeWorkload {
 
     /// `isWithin` is nil where only the size of the encoded form decides.
     private func send(_ request: Request, isWithin: Bool?, _ program: Program, _ connection: ClientConnection) throws -> Response {
-        var request = isWithin == true ? request : request.expecting(Self.overLimit)
+        var request = isWithin == true ? request : request.expecting("limit", "bytes")
         request.features = [.sizeLimit]
         let response = try connection.send(request)
         try program.expect(

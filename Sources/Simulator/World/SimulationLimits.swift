@@ -74,6 +74,7 @@ struct SimulationLimits {
         guard plan.hasSmallSizes else { return }
         gateway.commandBytesMax = 16 << 10
         shard.remoteAnswerBytesMax = 30 << 10
+        shard.encodedBytesMax = messageBytesMax
         shard.movedBytesMax = 4 << 10
     }
 
