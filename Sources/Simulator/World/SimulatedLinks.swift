@@ -1,3 +1,4 @@
+import Gateway
 import NIOCore
 import Paxos
 import Replica
@@ -12,6 +13,8 @@ final class SimulatedLinks {
     private var health: [SimulatedNetwork.Link: LinkHealth] = [:]
     /// The peers that each node's shards were last told about, and the process that was told.
     private var told: [NodeID: (life: UInt64, nodes: [NodeID])] = [:]
+    /// The processes at the two ends of each link, when a probe on its stream was last answered.
+    private var ends: [SimulatedNetwork.Link: [UInt64?]] = [:]
 
     init(_ simulation: Simulation) {
         self.simulation = simulation
@@ -57,6 +60,10 @@ final class SimulatedLinks {
         if network.passes(there, .connections) {
             sign(.streamIn, back)
             sign(.streamOut, there)
+            let lives = [node.life?.number, peer.life?.number]
+            if ends.updateValue(lives, forKey: there) != lives, let gateway = node.life?.host?.front.gateway {
+                node.life?.perform { gateway.shareScripts() }
+            }
         }
     }
 
