@@ -54,6 +54,14 @@ extension Simulation {
         return nil
     }
 
+    /// A node without a table learns of an outcome only by a message. While replicas move, a node may lose its table after the leader has looked.
+    func sizeProblem(_ message: ServiceMessage, to receiver: NodeID, shard ordinal: Int) -> String? {
+        guard case .outcome(_, _, let outcome) = message, plan?.hasMoves == false, outcome.byteCount > limits.messageBytesMax,
+            isWitness(node(receiver), shard: ordinal) || !hasPlace(node(receiver), shard: ordinal)
+        else { return nil }
+        return "bounds: an outcome for \(receiver) has \(outcome.byteCount) bytes, and a message carries \(limits.messageBytesMax)"
+    }
+
     private func checkLevels() {
         guard !nodes.contains(where: \.isOut) else { return }
         for node in nodes {

@@ -17,12 +17,13 @@ final class SizeWorkload: NodeWorkload {
 
     func start() {
         space.repeating { [self] program, connection in
-            switch program.random.below(8) {
+            switch program.random.below(9) {
             case 0, 1: try sendKey(program, connection)
             case 2: try sendValue(program, connection)
             case 3, 4: try sendManyCommands(program, connection)
             case 5: try sendLargeCommand(program, connection)
             case 6: try sendDumps(program, connection)
+            case 7: try popMuch(program, connection)
             default: try sendLibrary(program, connection)
             }
             try program.sleep(milliseconds: 100...500)
@@ -89,6 +90,19 @@ final class SizeWorkload: NodeWorkload {
             .transaction, keys: [key], Array(repeating: ["RESTORE", key, "0", Request.payloadWord, "REPLACE"], count: copies))
         request.payload = dump
         try sendWhole(request, ["ZCARD", key], count, program, connection)
+    }
+
+    /// A pop whose reply no message can carry has to leave the elements where they are.
+    private func popMuch(_ program: Program, _ connection: ClientConnection) throws {
+        let (key, element) = (space.key(space.run.newTag("popped")), padded("", to: settings.valueBytesMax))
+        let count = 2 * commandBytesMax / settings.valueBytesMax + program.random.pick([-2, 1])
+        let pushes = try connection.send(Array(repeating: Request(["RPUSH", key, element]), count: count))
+        let pop = try send(Request(["LPOP", key, "\(count)"]).expecting("more than one node sends"), isWithin: nil, program, connection)
+        let left = try connection.send(Request(.transaction, keys: [key], [["LLEN", key], ["DEL", key]]))
+        guard pushes.allSatisfy(\.isDone), pop.fate != .unknown, let length = left.value.number else { return }
+        try program.expect(
+            pop.value.items.count + length == count,
+            "limits: of \(count) elements, a pop gives \(pop.value.items.count) and leaves \(length)")
     }
 
     /// Checks that the request has made all `count` elements or none, and deletes them.

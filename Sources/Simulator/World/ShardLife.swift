@@ -292,6 +292,7 @@ extension ShardLife: NetworkPort {
 
     func send(_ message: ServiceMessage, to receiver: NodeID, shard: ShardID) {
         if isWitness, message.needsRows { simulation.fail("witnesses: \(place) has no rows, and sends \(message)") }
+        check(simulation.sizeProblem(message, to: receiver, shard: ordinal))
         simulation.network.send(message, shard: shard, from: node, to: receiver)
         simulation.faults?.said(message, by: node)
     }
