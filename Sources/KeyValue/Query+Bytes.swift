@@ -168,7 +168,10 @@ extension Query {
             let number = try reader.read(UInt8.self)
             guard let database = Database(Int64(number)), database != .first else { throw .malformed("the number of a database") }
             self = .randomKey(seed: seed, in: database)
-        case .range: self = .range(key: try reader.readCounted(), try ValueRange(from: &reader))
+        case .range:
+            let (key, range) = (try reader.readCounted(), try ValueRange(from: &reader))
+            guard range.unit == .bytes else { throw .malformed("a part of a value in bits") }
+            self = .range(key: key, range)
         case .countBits: self = .countBits(key: try reader.readCounted(), try ValueRange(from: &reader))
         case .findBit:
             let (key, range) = (try reader.readCounted(), try ValueRange(from: &reader))

@@ -83,6 +83,12 @@ import Testing
         #expect(Database.first.stored(ends[1]) == ends[1], "a key that no other database could have stays as earlier releases stored it")
     }
 
+    /// Its positions would lie beyond the value.
+    @Test func aPartOfAValueInBitsIsRefused() {
+        let query = Query.range(key: list, ValueRange(from: 0, through: nil, unit: .bits))
+        #expect(throws: CodingError.malformed("a part of a value in bits")) { try Query(bytes: query.bytes) }
+    }
+
     @Test func transactionsInTransactionsAreRefusedBeforeTheyAreDecoded() {
         // Each level is a transaction whose only command is the level below.
         var (heads, length) = ([[UInt8]](), 0)
