@@ -79,6 +79,16 @@ import Testing
         }
     }
 
+    /// `DUMP` writes such a payload for fields whose times are far apart.
+    @Test func aFieldMayExpireLongAfterTheFirst() throws {
+        let client = try TestClient()
+        let first: [UInt8] = [1, 0, 0, 0, 0, 0, 0, 0]
+        let field: [UInt8] = [1, 0x81, 0, 0x20, 0, 0, 0, 0, 0, 0, 1, 0x66, 1, 0x76]
+        let payload: [UInt8] = [24] + first + field + Array(repeating: 0, count: 10)
+        try client.send(request([Array("RESTORE".utf8), [1], Array("0".utf8), payload]))
+        #expect(try client.received() == "+OK\r\n")
+    }
+
     @Test func aStreamIsNotReadManyTimesInOneCommand() throws {
         let client = try TestClient()
         try client.send(request(["XREAD", "STREAMS"] + Array(repeating: "s", count: 18) + Array(repeating: "0", count: 18)))

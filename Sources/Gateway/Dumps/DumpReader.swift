@@ -200,10 +200,9 @@ struct DumpReader {
         let first = try number(byteCount: 8)
         var (times, items): ([Int64], [[UInt8]]) = ([], [])
         for _ in 0..<(try length()) {
-            let time = try length()
-            guard first >= 0, time < 1 << 48 else { throw .badFormat }
+            guard first >= 0, let time = Int64(exactly: try length()) else { throw .badFormat }
             // Since the first time, and 1 more. 0 stands for none.
-            times.append(time == 0 ? 0 : try Self.instant(first, plus: Int64(time) - 1))
+            times.append(time == 0 ? 0 : try Self.instant(first, plus: time - 1))
             items += [try text(), try text()]
         }
         return .collection(.hash, numbers: times, items: items)
