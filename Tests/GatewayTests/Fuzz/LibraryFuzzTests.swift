@@ -14,7 +14,11 @@ import Testing
             if encoded then cjson.decode(text) end
           end
           ok, value = pcall(cmsgpack.unpack, input)
-          if ok then cmsgpack.unpack(cmsgpack.pack(value)) end
+          if ok then
+            local packed = cmsgpack.pack(value)
+            -- A table at depth 16 is packed as nil, and nil can't be the key of a map.
+            if #input < 16 then cmsgpack.unpack(packed) else pcall(cmsgpack.unpack, packed) end
+          end
           pcall(cmsgpack.unpack_limit, input, #input % 3, #input % 5)
         end
         return 'fine'
