@@ -38,7 +38,10 @@ extension Group {
         for learner in newest.members where !learner.isVoter && nodes.contains(learner.node) {
             if case .proposed = propose(replacementOf: learner.node, now, &output) { return }
         }
-        let learners = nodes.filter { newest.member($0) == nil }.compactMap { peers.newcomer(at: $0) }.map { newcomer in
+        let newcomers = nodes.filter { newest.member($0) == nil }.compactMap { peers.newcomer(at: $0) }
+        // The level may have risen since the request was accepted.
+        guard newcomers.allSatisfy({ $0.level >= level }) else { return }
+        let learners = newcomers.map { newcomer in
             Configuration.Member(node: newcomer.life.node, incarnation: newcomer.life.incarnation, isVoter: false)
         }
         guard learners.isEmpty else { return propose(members: newest.members + learners, now, &output) }
