@@ -11,6 +11,8 @@ indirect enum Reply: Hashable, Sendable {
     /// Text for people to read. RESP3 marks it as such.
     case verbatim(String)
     case null
+    /// In RESP2 an absent array is not the same as an absent string.
+    case nullArray
     case array([Reply])
     /// Keys and values in turn. RESP2 has an array instead.
     case map([Reply])
@@ -28,7 +30,7 @@ indirect enum Reply: Hashable, Sendable {
         switch self {
         case .simple(let text), .error(let text), .text(let text), .verbatim(let text), .decimal(let text): text.utf8.count + 16
         case .bulk(let bytes), .written(let bytes): bytes.count + 16
-        case .integer, .null: 16
+        case .integer, .null, .nullArray: 16
         case .array(let items), .map(let items), .set(let items), .push(let items): items.reduce(16) { $0 + $1.byteCount }
         }
     }

@@ -17,6 +17,7 @@ extension ByteBuffer {
             writeString(text)
             writeStaticString("\r\n")
         case .null: writeNull(as: version)
+        case .nullArray: writeNullArray(as: version)
         case .written(let bytes): writeBytes(bytes)
         case .array(let items): writeItems("*", items.count, items, as: version)
         case .map(let items):

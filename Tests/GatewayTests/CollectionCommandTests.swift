@@ -28,6 +28,7 @@ private let exchanges: [Exchange] = [
     Exchange("TYPE h", "+hash\r\n"),
     Exchange("GET h", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"),
     Exchange("LPUSH h a", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"),
+    Exchange("GEOPOS nokey a", "*1\r\n*-1\r\n", resp3: "*1\r\n_\r\n"),
     Exchange("SET s str", "+OK\r\n"),
     Exchange("HSET s a 1", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"),
     Exchange("HGETALL s", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"),

@@ -101,7 +101,7 @@ extension Reply {
             score.flatMap { Double(String(decoding: $0, as: UTF8.self)) }.map { GeoPoint(GeoCell(score: $0)) }
         }
         switch form {
-        case .positions: self = .array(points.map { $0.map { Reply($0) } ?? .null })
+        case .positions: self = .array(points.map { $0.map { Reply($0) } ?? .nullArray })
         case .hashes: self = .array(points.map { $0.map { .bulk($0.geohash) } ?? .null })
         case .distance(let unit):
             guard points.count == 2, let from = points[0], let to = points[1] else {
