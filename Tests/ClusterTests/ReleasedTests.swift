@@ -3,31 +3,28 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// Everything that worked with the first release still works, and all data that it stored is there.
-    @Suite("takes over from the first release", .serialized, .enabled(if: ReleasedFiles.first != nil, "there are none of its files"))
+    /// Everything that worked with an earlier release still works, and all data that it stored is there.
+    @Suite("takes over from earlier releases", .serialized, .enabled(if: !ReleasedFiles.all.isEmpty, "there are none of their files"))
     struct ReleasedTests {
-        @Test(.timeLimit(.minutes(5)), arguments: ["stopped", "killed"])
-        func itsDirectoriesOpenWhole(archive: String) async throws {
-            let released = try #require(ReleasedFiles.first)
-            let expected = try released.expected()
+        @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all, ["stopped", "killed"])
+        func theirDirectoriesOpenWhole(released: ReleasedFiles, archive: String) async throws {
             try await withCluster { cluster in
-                try released.unpack(archive, into: cluster.directory)
+                try released.unpack(archive, for: cluster)
                 for node in cluster.nodes {
                     let (ending, output) = try Program.run([DecreeExecutable.path, "verify", cluster.data(of: node)])
                     cluster.expect(ending == .exited(0), "verify of \(node.name): \(ending) \(output)")
                 }
                 try cluster.startAll()
                 guard cluster.waitUntilServing(seconds: 60) else { return }
-                try Self.expectKeys(expected, cluster)
+                try Self.expectContents(of: released, cluster)
                 try cluster.expectIntegrity()
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func itsBackupIsRestored() async throws {
-            let released = try #require(ReleasedFiles.first)
-            let expected = try released.expected()
+        @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all)
+        func theirBackupsAreRestored(released: ReleasedFiles) async throws {
             try await withCluster { cluster in
-                try released.unpack("backup", into: cluster.directory)
+                try released.unpack("backup", for: cluster)
                 for node in cluster.nodes {
                     let options = ["--config", cluster.configuration, "--node", node.name, "--data", cluster.data(of: node)]
                     let (ending, output) = try Program.run(
@@ -36,11 +33,12 @@ extension ClusterTests {
                 }
                 try cluster.startAll()
                 guard cluster.waitUntilServing(seconds: 60) else { return }
-                try Self.expectKeys(expected, cluster)
+                try Self.expectContents(of: released, cluster)
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func everythingThatItOfferedIsStillThere() async throws {
+        @Test(.timeLimit(.minutes(3)), .enabled(if: ReleasedFiles.first != nil))
+        func everythingThatTheFirstOfferedIsStillThere() async throws {
             let released = try #require(ReleasedFiles.first)
             for name in try FileManager.default.contentsOfDirectory(atPath: released.directory + "/help").sorted() {
                 let command = name.dropLast(4).split(separator: "-").map(String.init).filter { $0 != "decree" }
@@ -74,6 +72,73 @@ extension ClusterTests {
                 let now = try Self.fields(status)
                 for field in try Self.fields(try released.text("status.json")).subtracting(now).sorted() {
                     cluster.fail("decree status --json has lost \(field)")
+                }
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3)), .enabled(if: ReleasedFiles.second != nil))
+        func everythingThatTheSecondOfferedIsStillThere() async throws {
+            let released = try #require(ReleasedFiles.second)
+            try await withCluster { cluster in
+                // Some names are those of its shards, or appear only after a split.
+                try released.unpack("stopped", for: cluster)
+                try cluster.startAll()
+                guard cluster.waitUntilServing(seconds: 60) else { return }
+                for (kind, names) in try released.offers().sorted(by: { $0.key < $1.key }) {
+                    var lost = Set(names)
+                    // Some fields appear only once every group has a leader.
+                    let deadline = Deadline(20)
+                    repeat { lost.subtract(try Self.offered(kind, asked: names, cluster)) } while !lost.isEmpty && !deadline.isPast
+                    cluster.expect(lost.isEmpty, "these \(kind) are gone: \(lost.sorted())")
+                }
+            }
+        }
+
+        /// The names of one kind, as offers.json writes them.
+        private static func offered(_ kind: String, asked: [String], _ cluster: Cluster) throws -> [String] {
+            let node = cluster.nodes[0]
+            func lines(_ text: String?) -> [String] { (text ?? "").split(whereSeparator: \.isNewline).map(String.init) }
+            switch kind {
+            case "commands": return try RESPClient.ask(node.client, ["COMMAND", "LIST"]).items.compactMap(\.text)
+            case "settings": return try RESPClient.ask(node.client, ["CONFIG", "GET", "*"]).items.compactMap(\.text)
+            case "info": return lines(try RESPClient.ask(node.client, ["INFO"]).text).map { String($0.prefix { $0 != ":" }) }
+            case "metrics":
+                let types = lines(HTTPClient.get("/metrics", from: node.http)?.body).filter { $0.hasPrefix("# TYPE ") }
+                return types.map { String($0.split(separator: " ")[2]) }
+            case "status":
+                let status = try Program.run([DecreeExecutable.path, "status", "--json", "--endpoint", "\(node.client)"]).output
+                let found = try fields(status)
+                return asked.filter { found.contains("status" + $0.replacing("[]", with: "")) }
+            case "flags":
+                return try Set(asked.map { $0.split(separator: " ").map(String.init).filter { !$0.hasPrefix("--") } }).flatMap { command in
+                    let (ending, help) = try Program.run([DecreeExecutable.path] + command + ["--help"])
+                    // For an unknown command the program shows the help of the one above it.
+                    guard ending == .exited(0), help.contains((["USAGE: decree"] + command).joined(separator: " ")) else {
+                        return [String]()
+                    }
+                    return (offers(help) + [""]).map { (command + [$0]).joined(separator: " ") }
+                }
+            case "views":
+                return try cluster.databases(of: node).filter { !$0.contains("/snapshots/") }.flatMap { file in
+                    let owner = file.hasSuffix("/ledger.sqlite") ? "ledger" : "table"
+                    let columns = "SELECT '\(owner) ' || s.name || '.' || c.name FROM sqlite_schema s, pragma_table_info(s.name) c"
+                    return lines(try Program.run(["sqlite3", "-readonly", "-cmd", ".timeout 10000", file, columns]).output)
+                }
+            default: throw ChildProcess.Failure(description: "offers.json has the unknown kind \(kind)")
+            }
+        }
+
+        private static func expectContents(of released: ReleasedFiles, _ cluster: Cluster) throws {
+            guard released.has("answers.json") else { return try expectKeys(try released.expected(), cluster) }
+            let answers = try released.answers()
+            for node in cluster.nodes {
+                var client = try RESPClient(node.client, seconds: 20)
+                for answer in answers {
+                    _ = try client.ask(["SELECT", "\(answer.database)"])
+                    let reply = try client.ask(bytes: answer.words)
+                    guard reply != answer.reply else { continue }
+                    let command = RESPValue.array(answer.words.prefix(3).map(RESPValue.bulk)).shown
+                    cluster.fail("\(node.name), database \(answer.database): \(command) is answered \(reply.shown.prefix(200))")
                 }
             }
         }

@@ -44,6 +44,14 @@ extension Cluster {
         }
     }
 
+    /// A table that differs from the others is rebuilt, so afterwards only the log shows it.
+    func expectNoTableHasDiffered(_ location: SourceLocation = #_sourceLocation) {
+        for node in nodes {
+            let lines = logText(of: node).split(separator: "\n").filter { $0.contains("DIFFER") || $0.contains("had other rows") }
+            expect(lines.isEmpty, "\(node.name): \(lines.prefix(3))", location)
+        }
+    }
+
     /// Every database file of a node.
     func databases(of node: Node) -> [String] {
         let all = FileManager.default.enumerator(atPath: data(of: node))?.compactMap { $0 as? String } ?? []
@@ -58,7 +66,8 @@ extension Cluster {
         }
         for node in nodes {
             let files = databases(of: node)
-            expect(files.count >= 4, "\(node.name) has only \(files)", location)
+            let replicaCount = status(node)?.shards.count(where: \.hasReplica) ?? 2
+            expect(files.count >= 2 * replicaCount, "\(node.name) has only \(files)", location)
             for file in files {
                 let result = try Program.run([sqlite, "-cmd", ".timeout 10000", file, "PRAGMA integrity_check"], seconds: 60)
                 expect(result.output == "ok\n", "\(file): \(result)", location)

@@ -52,19 +52,30 @@ final class Cluster: Sendable {
         try writeConfiguration(shards: shards, settings: settings)
     }
 
-    func writeConfiguration(shards: String, settings: String = "") throws {
-        let lines = nodes.enumerated().map { index, node in
-            "  \(node.name): { datacenter: Datacenter\(index + 1), peer: \(node.peer), client: \(node.client), http: \(node.http) }"
-        }
+    func writeConfiguration(shards: String, settings: String = "", to path: String? = nil) throws {
         let file = """
             cluster: chaos
             nodes:
-            \(lines.joined(separator: "\n"))
+            \(nodes.map(line).joined(separator: "\n"))
             shards:
             \(shards)
             \(settings)
             """
-        try file.write(toFile: configuration, atomically: true, encoding: .utf8)
+        try file.write(toFile: path ?? configuration, atomically: true, encoding: .utf8)
+    }
+
+    /// The node's line in the cluster file.
+    func line(of node: Node) -> String {
+        let number = (nodes.firstIndex(of: node) ?? 0) + 1
+        return "  \(node.name): { datacenter: Datacenter\(number), peer: \(node.peer), client: \(node.client), http: \(node.http) }"
+    }
+
+    /// Runs `decree apply` with these shards, to its end.
+    func apply(shards: String) throws {
+        let path = directory + "/applied.yaml"
+        try writeConfiguration(shards: shards, to: path)
+        let (ending, output) = try Program.run([DecreeExecutable.path, "apply", "--config", path, "--wait", "60"], seconds: 180)
+        guard ending == .exited(0) else { throw ChildProcess.Failure(description: "decree apply ends with \(ending):\n\(output)") }
     }
 
     var configuration: String { directory + "/cluster.yaml" }
@@ -76,6 +87,8 @@ final class Cluster: Sendable {
     func fail(_ text: String, _ location: SourceLocation = #_sourceLocation) {
         findings.withLock { $0.append(Finding(text: text, location: location)) }
     }
+
+    var hasFailed: Bool { findings.withLock { !$0.isEmpty } }
 
     /// Ends all processes, and removes the directory unless there are failures to examine.
     func close() -> [Finding] {

@@ -12,6 +12,15 @@ struct NodeStatus: Decodable {
         var appliedUpTo: UInt64
         var featureLevel: Int?
         var tableHash: TableHash?
+        var keyMoves: [KeyMove]?
+
+        var hasReplica: Bool { role != "none" }
+    }
+
+    struct KeyMove: Decodable {
+        var shard: String
+        var stage: String
+        var copiedCount: Int
     }
 
     struct TableHash: Decodable, Hashable {
@@ -37,6 +46,8 @@ struct NodeStatus: Decodable {
     var version: String
     var shards: [Shard]
     var peers: [Peer]
+
+    func shard(_ name: String) -> Shard? { shards.first { $0.name == name } }
 
     static func ask(_ address: SocketAddress, seconds: Double = 2) -> NodeStatus? {
         guard let reply = try? RESPClient.ask(address, ["DECREE", "STATUS"], seconds: seconds), let text = reply.text else { return nil }

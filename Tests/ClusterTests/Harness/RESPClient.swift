@@ -35,8 +35,19 @@ struct RESPClient: ~Copyable {
         return try reply()
     }
 
+    /// For words that are not text.
+    mutating func ask(bytes words: [[UInt8]]) throws(Failure) -> RESPValue {
+        var request = Array("*\(words.count)\r\n".utf8)
+        for word in words { request += Array("$\(word.count)\r\n".utf8) + word + Array("\r\n".utf8) }
+        try write(request)
+        return try reply()
+    }
+
     func send(_ commands: [[String]]) throws(Failure) {
-        let request = commands.flatMap { RESPValue.request($0) }
+        try write(commands.flatMap { RESPValue.request($0) })
+    }
+
+    private func write(_ request: [UInt8]) throws(Failure) {
         var sent = 0
         while sent < request.count {
             let count = request.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress! + sent, $0.count - sent, Int32(MSG_NOSIGNAL)) }

@@ -1,21 +1,37 @@
 import Foundation
+import RESP
+import Testing
 
-/// Files of a released version, kept beside this repository: directories of stopped and of killed nodes, a backup, the expected keys and
-/// values, and the options of the program.
-struct ReleasedFiles: Sendable {
+/// Files of a released version, kept beside this repository: directories of stopped and of killed nodes, a backup, what they hold, and what
+/// the program offered.
+struct ReleasedFiles: Sendable, CustomTestStringConvertible {
+    /// A command, and the reply that the release gave to it.
+    struct Answer {
+        let database: Int
+        let words: [[UInt8]]
+        let reply: RESPValue
+    }
+
     let directory: String
 
-    /// Nil if there are no such files. `DECREE_RELEASED_FILES` can name another directory.
-    static let first: ReleasedFiles? = {
+    static let first: ReleasedFiles? = ReleasedFiles(commit: "18473a9")
+    static let second: ReleasedFiles? = ReleasedFiles(commit: "ef82275")
+    static let all: [ReleasedFiles] = [first, second].compactMap { $0 }
+
+    /// Nil if there are no such files. `DECREE_RELEASED_FILES` can name another folder with a directory for each release.
+    private init?(commit: String) {
         let root = URL(fileURLWithPath: #filePath).pathComponents.dropLast(5)
-        let beside = NSString.path(withComponents: root + ["shared", "released", "18473a9"])
-        let directory = ProcessInfo.processInfo.environment["DECREE_RELEASED_FILES"] ?? beside
-        guard FileManager.default.fileExists(atPath: directory + "/expected.json") else {
+        let beside = NSString.path(withComponents: root + ["shared", "released"])
+        directory = (ProcessInfo.processInfo.environment["DECREE_RELEASED_FILES"] ?? beside) + "/" + commit
+        guard FileManager.default.fileExists(atPath: directory + "/cluster.yaml") else {
             print("no files of a released version in \(directory): they are not opened")
             return nil
         }
-        return ReleasedFiles(directory: directory)
-    }()
+    }
+
+    var testDescription: String { URL(fileURLWithPath: directory).lastPathComponent }
+
+    func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: "\(directory)/\(name)") }
 
     func text(_ name: String) throws -> String { try String(contentsOfFile: "\(directory)/\(name)", encoding: .utf8) }
 
@@ -25,9 +41,47 @@ struct ReleasedFiles: Sendable {
         return encoded.compactMapValues { Data(base64Encoded: $0).map { String(decoding: $0, as: UTF8.self) } }
     }
 
-    /// `archive` is `killed`, `stopped` or `backup`.
-    func unpack(_ archive: String, into folder: String) throws {
-        let (ending, output) = try Program.run(["tar", "-xJf", "\(directory)/\(archive).tar.xz", "-C", folder], seconds: 60)
+    func answers() throws -> [Answer] {
+        try JSONDecoder().decode([Recorded].self, from: Data(try text("answers.json").utf8)).map { row in
+            let parts = row.value.items
+            guard parts.count == 3, case .integer(let database) = parts[0] else {
+                throw ChildProcess.Failure(description: "answers.json has \(row.value.shown)")
+            }
+            let words: [[UInt8]] = parts[1].items.map { if case .bulk(let bytes) = $0 { bytes } else { Array($0.shown.utf8) } }
+            return Answer(database: Int(database), words: words, reply: parts[2])
+        }
+    }
+
+    /// The names of all that the release offered, by kind.
+    func offers() throws -> [String: [String]] {
+        try JSONDecoder().decode([String: [String]].self, from: Data(try text("offers.json").utf8))
+    }
+
+    /// Gives the cluster the release's cluster file, with the cluster's own addresses, and unpacks `killed`, `stopped` or `backup`.
+    func unpack(_ archive: String, for cluster: Cluster) throws {
+        let lines = try text("cluster.yaml").split(separator: "\n").map { line in
+            cluster.nodes.first { line.hasPrefix("  \($0.name):") }.map(cluster.line) ?? String(line)
+        }
+        try lines.joined(separator: "\n").write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
+        let (ending, output) = try Program.run(["tar", "-xJf", "\(directory)/\(archive).tar.xz", "-C", cluster.directory], seconds: 60)
         guard ending == .exited(0) else { throw ChildProcess.Failure(description: "tar: \(ending) \(output)") }
+    }
+}
+
+/// A reply as JSON. Each character of a string is one byte (Latin-1).
+private struct Recorded: Decodable {
+    let value: RESPValue
+
+    init(from decoder: any Decoder) throws {
+        let container = try decoder.singleValueContainer()
+        if container.decodeNil() {
+            value = .null
+        } else if let text = try? container.decode(String.self) {
+            value = .bulk(text.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) })
+        } else if let number = try? container.decode(Int64.self) {
+            value = .integer(number)
+        } else {
+            value = .array(try container.decode([Recorded].self).map(\.value))
+        }
     }
 }

@@ -1,0 +1,23 @@
+import RESP
+
+/// A connection for a client that keeps it between calls, and replaces it when it breaks. It must stay on one thread.
+final class ClientConnection {
+    private var client: RESPClient
+
+    init(_ address: SocketAddress, seconds: Double) throws {
+        client = try RESPClient(address, seconds: seconds)
+    }
+
+    func ask(_ words: [String]) throws -> RESPValue { try client.ask(words) }
+
+    /// Sends all requests as one pipeline. Returns the last reply of each group, which for a transaction is that to `EXEC`.
+    func lastReplies(_ groups: [[[String]]]) throws -> [RESPValue] {
+        try client.send(groups.flatMap { $0 })
+        var replies: [RESPValue] = []
+        for group in groups {
+            for _ in group.dropLast() { _ = try client.reply() }
+            replies.append(try client.reply())
+        }
+        return replies
+    }
+}
