@@ -1,0 +1,174 @@
+import Randomness
+import RESP
+
+/// Sends the same random commands to Decree and to Redis, and compares the replies. It has keys of its own, so both servers get each key's
+/// commands in the same order.
+///
+/// Its keys form families, which no split divides. If the outcome of a command is unknown, the client gives that family up and takes
+/// new keys. A command that Decree has refused does not go to Redis.
+final class ComparingClient {
+    struct Totals: Sendable {
+        var compared = 0
+        var refused = 0
+        var abandonedFamilies = 0
+        var finalKeys = 0
+    }
+
+    private(set) var totals = Totals()
+    private(set) var differences: [String] = []
+
+    private let number: Int
+    private let catalog: CommandCatalog
+    private let nodes: [SocketAddress]
+    private var random: SplitMix64
+    private let redis: ClientConnection
+    private var decree: ClientConnection?
+    /// For each family, the beginning of its keys.
+    private var prefixes: [String]
+    private var family = 0
+    private var database = 0
+    private var connectionCount = 0
+    /// For each key, what has been done to it, in all databases.
+    private var history: [String: [String]] = [:]
+
+    /// The first letters of keys. Splits fall between them.
+    static let letters = ["a", "b", "c", "d"]
+    private static let databases = [0, 1, 15]
+    /// No client selects it, so a transaction can always copy and move keys there.
+    private static let otherDatabase = 2
+    private static let answerSeconds = 20.0
+
+    init(number: Int, seed: UInt64, catalog: CommandCatalog, nodes: [SocketAddress], redis: SocketAddress) throws {
+        self.number = number
+        self.catalog = catalog
+        self.nodes = nodes
+        random = SplitMix64(seed: seed &* 1_000 &+ UInt64(number))
+        self.redis = try ClientConnection(redis, seconds: Self.answerSeconds)
+        prefixes = Self.letters.map { "\($0):\(number).0:" }
+    }
+
+    /// Sends one pipeline.
+    func step() throws {
+        if random.number(below: 10) == 0 { family = random.number(below: prefixes.count) }
+        if random.number(below: 50) == 0 { try select(Self.databases[random.number(below: Self.databases.count)]) }
+        let count = 1 + random.number(below: 6)
+        var groups: [CommandGroup] = []
+        while groups.count < count, groups.last?.expiringKey == nil {
+            groups.append(CommandGroup(drawnFrom: catalog, prefix: prefixes[family], &random))
+        }
+        if try !compare(groups) {
+            totals.abandonedFamilies += 1
+            prefixes[family] = "\(Self.letters[family]):\(number).\(totals.abandonedFamilies):"
+        }
+    }
+
+    /// Compares which keys there are, and all that they hold. The cluster has to be at rest.
+    func compareContents() throws {
+        for database in Self.databases + [Self.otherDatabase] {
+            try select(database)
+            let ours = try keys { try askDecree($0) }
+            let theirs = try keys { try redis.ask($0) }
+            for key in ours.symmetricDifference(theirs).sorted() {
+                report("only \(ours.contains(key) ? "Decree" : "Redis") has \(key)", keys: [key])
+            }
+            for key in ours.intersection(theirs).sorted() {
+                // The bytes of an estimate include a cached count, which either server may or may not have.
+                let type = try key.contains(":estimate") ? "estimate" : redis.ask(["TYPE", key]).text ?? ""
+                for read in catalog.reads(of: key, type: type) {
+                    _ = try agree(CommandGroup(read, prefix: key), try askDecree(read.words))
+                }
+                totals.finalKeys += 1
+            }
+        }
+    }
+
+    /// Returns false if the two servers may hold different things in the family from now on.
+    private func compare(_ groups: [CommandGroup]) throws -> Bool {
+        try connect()
+        guard let replies = try? decree?.lastReplies(groups.map(\.requests)) else {
+            decree = nil
+            return false
+        }
+        for (group, reply) in zip(groups, replies) {
+            if reply.isIndeterminate { return false }
+            if reply.isRefusal {
+                totals.refused += 1
+                continue
+            }
+            guard try agree(group, reply) else { return false }
+            if let key = group.expiringKey { try awaitExpiry(of: key) }
+        }
+        return true
+    }
+
+    /// Sends the group to Redis, and compares its reply with that of Decree.
+    private func agree(_ group: CommandGroup, _ ours: RESPValue) throws -> Bool {
+        let theirs = try redis.lastReplies([group.requests])[0]
+        totals.compared += group.commands.count
+        for key in group.keys { history[key, default: []].append("db \(database): \(group)") }
+        guard let difference = group.difference(ours, theirs) else { return true }
+        let culprit = difference.command.map { CommandGroup($0, prefix: group.prefix) } ?? group
+        let replies = "Decree: \(difference.one.shown)\n  Redis:  \(difference.other.shown)"
+        report("\(culprit) (\(group.form.rawValue))\n  \(replies)", keys: culprit.keys)
+        return false
+    }
+
+    private func report(_ text: String, keys: [String]) {
+        let histories = keys.map { "\n  commands on \($0):" + history[$0, default: []].map { "\n    " + $0 }.joined() }
+        differences.append("in database \(database): \(text)\(histories.joined())")
+    }
+
+    private func awaitExpiry(of key: String) throws {
+        func isAboutToExpire(_ reply: RESPValue) -> Bool { if case .integer(0...1_000) = reply { true } else { false } }
+        let deadline = Deadline(60)
+        while try isAboutToExpire(askDecree(["PTTL", key])) || isAboutToExpire(redis.ask(["PTTL", key])) {
+            guard !deadline.isPast else { throw ChildProcess.Failure(description: "\(key) does not expire") }
+            pause(milliseconds: 5)
+        }
+    }
+
+    private func keys(_ ask: ([String]) throws -> RESPValue) throws -> Set<String> {
+        var (found, cursor) = (Set<String>(), "0")
+        repeat {
+            let reply = try ask(["SCAN", cursor, "MATCH", "?:\(number).*", "COUNT", "500"])
+            guard reply.items.count == 2, let next = reply.items[0].text else {
+                throw ChildProcess.Failure(description: "SCAN answers \(reply.shown)")
+            }
+            found.formUnion(reply.items[1].items.compactMap(\.text).filter { key in prefixes.contains { key.hasPrefix($0) } })
+            cursor = next
+        } while cursor != "0"
+        return found
+    }
+
+    /// A new connection selects the database, and goes to the next node.
+    private func select(_ database: Int) throws {
+        self.database = database
+        decree = nil
+        _ = try redis.ask(["SELECT", "\(database)"])
+    }
+
+    /// Asks until a node answers. Only for reads.
+    private func askDecree(_ words: [String]) throws -> RESPValue {
+        let deadline = Deadline(60)
+        while !deadline.isPast {
+            try connect()
+            let reply = try? decree?.ask(words)
+            if let reply, !reply.isRefusal { return reply }
+            if reply == nil { decree = nil }
+            pause(milliseconds: 20)
+        }
+        throw ChildProcess.Failure(description: "no node answers \(words)")
+    }
+
+    private func connect() throws {
+        let deadline = Deadline(60)
+        while decree == nil {
+            guard !deadline.isPast else { throw ChildProcess.Failure(description: "no node takes a connection") }
+            connectionCount += 1
+            decree = try? ClientConnection(nodes[(number + connectionCount) % nodes.count], seconds: Self.answerSeconds)
+            if (try? decree?.ask(["SELECT", "\(database)"])) == .ok { return }
+            decree = nil
+            pause(milliseconds: 20)
+        }
+    }
+}
