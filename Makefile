@@ -13,7 +13,7 @@ DESTDIR ?=
 SOCKETS = 'TransportTests|GatewayTests'
 # The commit of the last release: docs/upgrading.md.
 RELEASED ?= ef82275
-# For `make simulate` and `make fuzz`.
+# For `make second-opinion`, `make simulate` and `make fuzz`.
 MINUTES ?= 10
 # For `make explore`.
 SCENARIOS ?= --all
@@ -27,7 +27,7 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Counts
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test test-upgrade simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test released test-upgrade second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -56,10 +56,17 @@ test: dependencies ## build everything and run all tests
 	$(SWIFT) test $(LAYERS) --skip-build --filter $(SOCKETS)
 	$(SWIFT) test $(LAYERS) --skip-build --filter ClusterTests
 
+released: dependencies ## build the last release for test-upgrade; on a clean machine do this first, which saves a build
+	@scripts/released-program $(RELEASED) || [ $$? -eq 3 ]
+
 test-upgrade: dependencies ## upgrade a real cluster from the last release, node by node, under load
 	@program=$$(scripts/released-program $(RELEASED)) || [ $$? -eq 3 ] || exit 1; \
 	if [ -z "$$program" ]; then echo "skipped: no released program to upgrade from"; exit 0; fi; \
 	DECREE_RELEASED=$$program $(SWIFT) test $(LAYERS) --filter ClusterTests.upgrade
+
+second-opinion: dependencies ## send random commands to real nodes and to Redis, and compare (options: MINUTES=60)
+	@command -v redis-server >/dev/null || command -v redis-check-rdb >/dev/null || { echo "error: install Redis 7.0" >&2; exit 1; }
+	DECREE_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --filter ClusterTests.secondOpinion
 
 simulate: dependencies ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
 	$(SWIFT) build $(RELEASE) --product decree-simulate $(LAYERS)

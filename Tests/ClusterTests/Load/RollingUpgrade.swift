@@ -1,0 +1,157 @@
+import RESP
+import Testing
+
+/// Upgrades five nodes of the last release one after the other, under load and while shards are split.
+///
+/// The first three nodes hold all shards but `held`. Only dc4 has that one, so its split stands still while dc4 is down: it begins under
+/// the old release and ends under the new one. dc5 has no shard, so it still runs the old release when the shards use the new level.
+struct RollingUpgrade {
+    private let cluster: Cluster
+    private let seed: UInt64
+    private let load: Load
+    private let collections: CollectionLoad
+
+    /// `mixed` has a new leader, and gets its keys from an old one. `late` gets them as soon as the level has risen.
+    static let shards = """
+          shard1: { keys: "a..a:s", leader: dc1, nodes: [dc1, dc2, dc3] }
+          held: { keys: "a:s..b", from: shard1, nodes: [dc4] }
+          shard2: { keys: "b..b:p", leader: dc2, nodes: [dc1, dc2, dc3] }
+          mixed: { keys: "b:s..c", from: shard2, leader: dc1, nodes: [dc1, dc2, dc3] }
+          late: { keys: "b:p..b:s", from: shard2, leader: dc3, nodes: [dc1, dc2, dc3] }
+        """
+    /// One key of each shard that has three replicas.
+    private static let fillers = ["shard1": "a:filler", "shard2": "b:filler", "mixed": "b:u", "late": "b:q"]
+    private static let (oldLevel, newLevel) = (2, 3)
+    /// So many values keep the split of `held` busy until its node is killed.
+    private static let ballastCount = 400
+    private static let ballast = String(repeating: "v", count: 50_000)
+
+    private var replicated: [Cluster.Node] { Array(cluster.nodes.prefix(3)) }
+
+    init(_ cluster: Cluster, seed: UInt64) throws {
+        self.cluster = cluster
+        self.seed = seed
+        let connection = try ClientConnection(cluster.nodes[0].client, seconds: 20)
+        for number in 0..<Self.ballastCount {
+            let reply = try connection.ask(["SET", "a:v:\(number)", Self.ballast])
+            cluster.expect(reply == .ok, "a value is refused: \(reply.shown)")
+        }
+        // Release 0.2.0 loses keys if a script fails on keys that have yet to move, so random commands go to others.
+        collections = try CollectionLoad(
+            cluster, prefixes: ["a:jobs:", "a:work:", "b:queue:", "b:work:"], randomPrefixes: ["a:any:", "b:any:"],
+            shortLivedPrefix: "b:brief:", seed: seed)
+        load = Load(cluster, clientsPerNode: 1, seed: seed)
+    }
+
+    func run() throws {
+        do {
+            defer {
+                load.stop()
+                collections.stop()
+            }
+            try upgradeAll()
+        }
+        try load.expectNothingLost(cluster, "upgrade, seed \(seed)")
+        try collections.expectNothingLost(cluster)
+        let connection = try ClientConnection(cluster.nodes[1].client, seconds: 20)
+        let lost = try (0..<Self.ballastCount).filter { try connection.ask(["GET", "a:v:\($0)"]).text != Self.ballast }
+        cluster.expect(lost.isEmpty, "the split that began under the old release has lost the values \(lost)")
+        cluster.expectNoTableHasDiffered()
+    }
+
+    private func upgradeAll() throws {
+        let nodes = cluster.nodes
+        try wait("the old release makes no map") { nodes.allSatisfy { cluster.status($0)?.map?.epoch == 1 } }
+        try wait("the shards do not reach the old level") { levels(at: nodes) == [Self.oldLevel] }
+        try expectProgress("under the old release")
+        try beginHeldSplit()
+
+        try upgrade(nodes[0])
+        try wait("the old leader does not split its shard") { split("mixed", from: "shard2") == .ok }
+        try expectProgress("after the split between the releases")
+        try expectOldLevelAndEqualTables()
+        try upgrade(nodes[1])
+        try wait("a new leader does not put a split off") { split("late", from: "shard2")?.errorCode == "BUSY" }
+        try expectOldLevelAndEqualTables()
+        try upgrade(nodes[2])
+        try wait("the level does not rise") { levels(at: replicated) == [Self.newLevel] }
+        try wait("the split that was put off does not end") { split("late", from: "shard2") == .ok }
+        try expectProgress("at the new level")
+
+        try upgrade(nodes[3])
+        try wait("the split that began under the old release does not end") { split("held", from: "shard1") == .ok }
+        try expectProgress("after the split that was held")
+        try upgrade(nodes[4])
+        try wait("not every shard has the new level") { levels(at: nodes) == [Self.newLevel] }
+        try cluster.apply(shards: Self.shards)
+        try expectEqualTables(of: Self.fillers.keys.sorted())
+    }
+
+    private func expectOldLevelAndEqualTables() throws {
+        try expectEqualTables(of: ["shard1", "shard2", "mixed"])
+        let found = levels(at: replicated)
+        cluster.expect(found == [Self.oldLevel], "with dc3 of the old release the levels are \(found)")
+    }
+
+    private func beginHeldSplit() throws {
+        try wait("the split does not begin") { split("held", from: "shard1").map { $0.errorCode == nil } ?? false }
+        try wait("the split copies nothing") { heldMove?.copiedCount ?? 0 > 50 }
+        cluster.kill([cluster.nodes[3]])
+        cluster.expect(heldMove?.stage == "copying", "the split that should stand still is at \(heldMove?.stage ?? "no stage")")
+    }
+
+    private func upgrade(_ node: Cluster.Node) throws {
+        if cluster.process(node)?.poll() == nil {
+            let ending = cluster.terminate(node)
+            cluster.expect(ending == .exited(0), "\(node.name) ended with \(String(describing: ending)):\n\(cluster.lastLines(node))")
+        }
+        cluster.use(nil, for: node)
+        try cluster.start(node)
+        cluster.waitUntilServing([node], seconds: 60)
+        // The new program is killed soon after its start, with files that it has only just migrated.
+        cluster.kill([node])
+        try cluster.start(node)
+        cluster.waitUntilServing([node], seconds: 60)
+        try expectProgress("with \(node.name) upgraded")
+    }
+
+    private var heldMove: NodeStatus.KeyMove? {
+        cluster.leader(of: "shard1").flatMap { cluster.status($0)?.shard("shard1")?.keyMoves?.first { $0.shard == "held" } }
+    }
+
+    /// Asks the preferred leader of the former shard. It answers `OK` once the keys have moved.
+    private func split(_ shard: String, from former: String) -> RESPValue? {
+        try? RESPClient.ask(cluster.nodes[former == "shard1" ? 0 : 1].client, ["DECREE", "SPLIT", shard])
+    }
+
+    /// The feature levels of these nodes' replicas. 0 stands for a node that does not answer.
+    private func levels(at nodes: [Cluster.Node]) -> Set<Int> {
+        Set(nodes.flatMap { cluster.status($0)?.shards.filter(\.hasReplica).map { $0.featureLevel ?? 0 } ?? [0] })
+    }
+
+    /// Writes until all replicas of a shard show their table's hash at one slot that is yet to come.
+    private func expectEqualTables(of shards: [String]) throws {
+        let connection = try ClientConnection(cluster.nodes[0].client, seconds: 20)
+        for (shard, key) in Self.fillers.sorted(by: { $0.key < $1.key }) where shards.contains(shard) {
+            let begun = replicated.compactMap { cluster.status($0)?.shard(shard)?.chosenUpTo }.max() ?? 0
+            var hashes: [NodeStatus.TableHash] = []
+            try wait("the replicas of \(shard) show no hashes of one slot") {
+                hashes = replicated.compactMap { cluster.status($0)?.shard(shard)?.tableHash }
+                if hashes.count == replicated.count, hashes.allSatisfy({ $0.slot == hashes[0].slot && $0.slot > begun }) { return true }
+                _ = try? connection.lastReplies([Array(repeating: ["SET", key, "filler"], count: 200)])
+                return false
+            }
+            cluster.expect(Set(hashes).count == 1, "the tables of \(shard) differ: \(hashes)")
+        }
+    }
+
+    private func expectProgress(_ when: String) throws {
+        guard load.waitForProgress(100, seconds: 60), collections.waitForProgress(20, seconds: 60) else {
+            throw ChildProcess.Failure(description: "no progress \(when)")
+        }
+    }
+
+    private func wait(_ failure: String, until condition: () -> Bool) throws {
+        guard Deadline(120).wait(until: condition) else { throw ChildProcess.Failure(description: failure) }
+    }
+}
