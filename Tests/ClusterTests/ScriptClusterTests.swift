@@ -1,0 +1,26 @@
+import RESP
+import Testing
+
+extension ClusterTests {
+    /// Each node is back before the others miss its streams.
+    @Test(.timeLimit(.minutes(3))) func loadedScriptsSurviveARollingRestart() async throws {
+        try await withCluster { cluster in
+            try cluster.startAll()
+            guard cluster.waitUntilServing() else { return }
+            let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 10)
+            try client.send([["SCRIPT", "LOAD", "return 1"], ["EVALSHA", hash, "1", "a"]])
+            cluster.expect(try client.reply().text == hash, "the script has another hash")
+            cluster.expect(try client.reply() == .integer(1), "EVALSHA has overtaken SCRIPT LOAD")
+            func knowsScript(_ node: Cluster.Node) -> Bool {
+                Deadline(20).wait { (try? RESPClient.ask(node.client, ["SCRIPT", "EXISTS", hash])) == .array([.integer(1)]) }
+            }
+            for node in cluster.nodes {
+                cluster.expect(cluster.nodes.allSatisfy(knowsScript), "a node lacks the script before \(node.name) is restarted")
+                cluster.kill([node])
+                try cluster.start(node)
+            }
+            cluster.expect(cluster.nodes.allSatisfy(knowsScript), "a node lacks the script")
+        }
+    }
+}
