@@ -138,7 +138,8 @@ final class ProcedureQueue {
 
     private func run(_ procedure: Waiting, at time: UInt64, isExclusive: Bool) {
         let view = ProcedureView(
-            at: time, isExclusive: isExclusive, unapplied: { [weak self] in self?.unapplied ?? UnappliedEffects() }, table: read)
+            at: time, featureLevel: replica.status.level.rawValue, isExclusive: isExclusive,
+            unapplied: { [weak self] in self?.unapplied ?? UnappliedEffects() }, table: read)
         running = (procedure.id, view)
         port.run(procedure.procedure, at: time, rows: view) { [weak self] result in self?.finished(procedure, view, result) }
     }

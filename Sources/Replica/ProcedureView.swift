@@ -21,6 +21,7 @@ final class ProcedureView: ProcedureRows {
 
     /// The leader holds other writes back.
     let isExclusive: Bool
+    let featureLevel: UInt16
     private(set) var premises: Premises
     private(set) var failure: Failure?
     /// Whether a row came from effects that were not applied.
@@ -38,10 +39,11 @@ final class ProcedureView: ProcedureRows {
 
     /// `table` answers as of the log's time. Keys expire for a procedure by its own `time`.
     init(
-        at time: UInt64, isExclusive: Bool, unapplied: @escaping () -> UnappliedEffects,
+        at time: UInt64, featureLevel: UInt16, isExclusive: Bool, unapplied: @escaping () -> UnappliedEffects,
         table: @escaping (Query, @escaping (Outcome?) -> Void) -> Void
     ) {
         premises = Premises(time: time)
+        self.featureLevel = featureLevel
         self.isExclusive = isExclusive
         self.unapplied = unapplied
         self.table = table

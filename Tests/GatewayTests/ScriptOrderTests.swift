@@ -17,6 +17,15 @@ import Testing
         #expect(try ScriptShard().evaluate(script).reply == reply)
     }
 
+    @Test func readingPendingEntriesAgainCountsADelivery() throws {
+        let script = """
+            redis.call('XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM') redis.call('XADD', 's', '*', 'f', 1)
+            for _, id in ipairs({'>', '0'}) do redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', id) end
+            return redis.call('XPENDING', 's', 'g', '-', '+', 1)[1][4]
+            """
+        #expect(try ScriptShard().evaluate(script).reply == ":2\r\n")
+    }
+
     @Test func flushingOneDatabaseDoesNotHideWhatTheScriptWroteToAnother() throws {
         let script = "redis.call('SELECT', 1) redis.call('SET', 'b', 1) redis.call('SELECT', 0) return redis.pcall('FLUSHDB')"
         #expect(try ScriptShard().evaluate(script).reply.hasPrefix("-ERR a script can't empty one database"))

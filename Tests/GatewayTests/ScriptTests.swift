@@ -18,6 +18,7 @@ private let mathLibrary = """
 /// Rows in memory, for procedures.
 private final class RowsInMemory: ProcedureRows {
     let table: [[UInt8]: FoundRow]
+    let featureLevel: UInt16 = FeatureLevel.newest.rawValue
 
     init(_ table: [[UInt8]: FoundRow]) { self.table = table }
 

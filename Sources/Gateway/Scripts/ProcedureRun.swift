@@ -145,7 +145,7 @@ final class ProcedureRun {
     }
 
     private func outcome(of mutation: Mutation) throws(RequestError) -> Outcome {
-        let mutation = mutation.withInstants(at: time)
+        let mutation = Redelivery.counted(in: mutation.withInstants(at: time), atLevel: source.featureLevel)
         try check(.mutation(mutation))
         try checkMemory(effectByteCount + Command.mutation(mutation).byteCount)
         var staged = mutation

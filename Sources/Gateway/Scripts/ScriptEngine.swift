@@ -102,7 +102,8 @@ private final class ShardScripts: ProcedurePort {
     }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        let rows = WaitedRows(thread: engine.thread, eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop))
+        let rows = WaitedRows(
+            thread: engine.thread, eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop), featureLevel: rows.featureLevel)
         engine.run(procedure, at: time, keys, rows).assumeIsolated().whenSuccess(completion)
     }
 }
@@ -112,6 +113,7 @@ struct WaitedRows: Sendable {
     let thread: any ScriptThread
     let eventLoop: any EventLoop
     let rows: NIOLoopBound<any ProcedureRows>
+    let featureLevel: UInt16
 
     func find(_ keys: [[UInt8]]) throws(RowsUnavailable) -> [FoundRow?] {
         try wait { (rows, completion: @escaping ([FoundRow?]?) -> Void) in rows.find(keys, completion: completion) }
