@@ -59,6 +59,18 @@ import Testing
         }
     }
 
+    @Test func aKeyThatLooksLikeOneOfAnotherDatabaseKeepsItsName() throws {
+        let second = try #require(Database(1))
+        let other = second.stored(bytes("a"))
+        let changes = [other, Database.first.stored(other)].map { key -> Mutation in
+            .set(key: key, value: [], condition: .always, returnsPrevious: false)
+        }
+        try withTable(of: changes) { (path: String) throws in
+            let rows = try shell(path, "SELECT hex(key), database FROM keys ORDER BY id")
+            #expect(rows == "61|1\n6100FF6462FF01|0")
+        }
+    }
+
     @Test func aStreamShowsItsEntriesWithAnyID() throws {
         let changes = [
             change(.streamAdd, "x", [0, 2, -2, -1], "a", "b"), change(.groupCreate, "x", [0, 0, 0, 0], "group"),

@@ -12,7 +12,10 @@ SELECT
 FROM (
     SELECT
         *,
-        substr(key, -6, 5) = x'00FF6462FF' AND substr(key, -1) BETWEEN x'01' AND x'0F' AS is_marked,
+        -- A key of database 0 that ends like one of another database has a second mark, with the number 0.
+        substr(key, -6, 5) = x'00FF6462FF' AND (
+            substr(key, -1) BETWEEN x'01' AND x'0F' OR (substr(key, -1) = x'00' AND substr(key, -12, 5) = x'00FF6462FF')
+        ) AS is_marked,
         CASE
             WHEN kind = 1 AND expires_at IS NOT NULL
                 THEN nullif(ifnull(json_extract('[' || replace(CAST(value AS TEXT), ' ', ',') || ']', '$[4]'), expires_at), 0)
