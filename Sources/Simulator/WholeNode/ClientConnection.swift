@@ -113,6 +113,9 @@ final class ClientConnection {
         }
         guard socket.replies.count >= count else {
             try program.expect(socket.isOrphaned || features.contains(.user), "answers: the connection is closed after \(text())")
+            // The first replies to this request must not be taken for those to the next one.
+            socket.close()
+            socket.replies = []
             return nil
         }
         defer { socket.replies.removeFirst(count) }

@@ -17,6 +17,7 @@ final class WholeNodeRun {
     /// Nil until `Request.loadedScript` is loaded.
     private(set) var scriptHash: String?
     private var hasLibrary = false
+    private var isLevelRaised = false
     private var programs: [Program] = []
     private var clients: [Program] = []
     private(set) var requestsUnderWay = 0
@@ -118,13 +119,15 @@ final class WholeNodeRun {
         faultsEndedAt < .distantFuture && simulation.now > max(start, faultsEndedAt) + Self.recoveryTime
     }
 
-    /// Whether every node runs the newest release, and every group that has a leader has the newest feature level.
-    var hasNewestLevel: Bool {
-        simulation.nodes.allSatisfy(\.isUpgraded)
-            && simulation.cluster.shards.indices.allSatisfy { ordinal in
+    /// Whether every group has reached the newest feature level. A group that begins later goes there at once.
+    func hasNewestLevel() -> Bool {
+        if simulation.formerLevel == nil || isLevelRaised { return true }
+        isLevelRaised =
+            simulation.cluster.shards.indices.allSatisfy { ordinal in
                 simulation.votes[ordinal].configurations.isEmpty
                     || simulation.leader(ofShard: ordinal)?.life?.shards[ordinal].server.report.level == .newest
-            }
+            } && simulation.nodes.allSatisfy(\.isUpgraded)
+        return isLevelRaised
     }
 
     /// A word that no other call returns.

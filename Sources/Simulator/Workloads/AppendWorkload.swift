@@ -69,7 +69,8 @@ final class AppendWorkload: NodeWorkload {
         // The whole value has to stay below the smallest limits.
         guard appends.count < 250 else { return }
         let tags = (0..<program.random.pick([1, 1, 2, 3])).map { _ in space.run.newTag("t") }
-        let shared = program.random.isTrue(perMille: 500) ? space.run.way(program) : nil
+        // Below feature level 3, scripts keep neither their IDs nor their order.
+        let shared = !space.run.hasNewestLevel() ? .transaction : program.random.isTrue(perMille: 500) ? space.run.way(program) : nil
         var requests = tags.map { request(appending: $0, shared ?? space.run.way(program)) }
         if program.random.isTrue(perMille: 100) { requests.append(Request(readCommand, shared ?? .plain)) }
         for (index, tag) in tags.enumerated() { appends[tag] = Append(pipeline: tags[0], index: index) }

@@ -25,7 +25,7 @@ struct Keyspace {
     func repeating(count: Int = 1, needsNewestLevel: Bool = false, _ step: @escaping (Program, ClientConnection) throws -> Void) {
         run.startClient(name, count: count) { program in
             let connection = connection(program)
-            if needsNewestLevel { try program.sleep { run.hasNewestLevel || !run.simulation.isUnderLoad } }
+            if needsNewestLevel { try program.sleep { run.hasNewestLevel() || !run.simulation.isUnderLoad } }
             while try program.think() {
                 try step(program, connection)
                 if program.random.isTrue(perMille: 80) { connection.close() }
