@@ -16,7 +16,7 @@ struct DecreeSimulate: ParsableCommand {
 
     @Option(help: "Run this seed, twice, and compare.") var seed: UInt64?
     @Option(help: "Run these seeds: A..B, both included.") var seeds: SeedRange?
-    @Option(help: "Run seeds never tried before for so many minutes.") var minutes: Double?
+    @Option(help: "Run seeds never tried before for so many minutes, half of them with --whole-node.") var minutes: Double?
     @OptionGroup var scope: RunOptions
     @Flag(help: "Print the last events of the run, also where it traps.") var transcript = false
     @Flag(help: "With --seed: print every event when it happens.") var allEvents = false
@@ -42,7 +42,9 @@ struct DecreeSimulate: ParsableCommand {
         var campaign = Campaign(start: start)
         var seed = first
         while seed <= last, end.map({ ContinuousClock.now < $0 }) ?? true {
-            let options = scope.options(seed: seed)
+            var options = scope.options(seed: seed)
+            // Every second round through the profiles.
+            if minutes != nil, scope.allowsWholeNodes, seed / UInt64(Profile.allCases.count) % 2 == 1 { options.isWholeNode = true }
             let result = Self.run(options)
             campaign.add(result)
             if !result.violations.isEmpty {

@@ -28,6 +28,8 @@ struct RunOptions: ParsableArguments {
     @Option(help: "At whose disk, from 1.") var faultNode: Int?
     @Option(help: "At which of its calls, from 1.") var faultCall: Int?
 
+    var allowsWholeNodes: Bool { scenario == nil && fault == nil && nodes ?? 3 >= 3 }
+
     func validate() throws {
         if let nodes, !(2...9).contains(nodes) { throw ValidationError("--nodes is 2 to 9") }
         if let shards, !(1...16).contains(shards) { throw ValidationError("--shards is 1 to 16") }
@@ -35,8 +37,9 @@ struct RunOptions: ParsableArguments {
             throw ValidationError("--fault, --fault-node and --fault-call go together")
         }
         if let faultNode, !(1...(nodes ?? 3)).contains(faultNode) { throw ValidationError("--fault-node is 1 to the number of nodes") }
-        if wholeNode, scenario != nil || fault != nil { throw ValidationError("--whole-node goes with neither --scenario nor --fault") }
-        if wholeNode, nodes ?? 3 < 3 { throw ValidationError("--whole-node needs 3 nodes or more") }
+        if wholeNode, !allowsWholeNodes {
+            throw ValidationError("--whole-node needs 3 nodes or more, and goes with neither --scenario nor --fault")
+        }
         if let clients, clients < 0 { throw ValidationError("--clients is 0 or more") }
         if let loadMilliseconds, loadMilliseconds < 0 { throw ValidationError("--load-milliseconds is 0 or more") }
         try check(withoutFaults, "--without-faults", SimulationOmissions.faultNames)
