@@ -9,6 +9,14 @@ private func wholeNodes(seed: UInt64, profile: Profile) -> SimulationOptions {
 
 @Suite("Whole nodes with gateways and scripts")
 struct WholeNodeTests {
+    @Test func aShardThatCameFromASplitIsSplitAgain() {
+        let options = wholeNodes(seed: 9, profile: .wan)
+        let result = Simulation.run(options)
+        #expect(result.violations == [], "\(options.replayCommand)")
+        #expect(result.statistics.faults["keys moved again", default: 0] > 0)
+        #expect(result.statistics.commandsAcknowledged > 300)
+    }
+
     /// Scripts, clients and the gateway's timers all run from the seed.
     @Test func oneSeedIsOneRun() {
         var options = wholeNodes(seed: 5, profile: .wan)
@@ -16,6 +24,7 @@ struct WholeNodeTests {
         let first = Simulation.run(options)
         options.keepsTranscript = true
         let second = Simulation.run(options)
+        #expect(first.violations == [], "\(options.replayCommand)")
         #expect(first.digest == second.digest)
         #expect(first.statistics == second.statistics)
         #expect(first.statistics.pairs.metCount > 10)
