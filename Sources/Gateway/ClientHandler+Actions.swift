@@ -62,7 +62,12 @@ extension ClientHandler {
         case .execute(let transaction): execute(transaction, action, client)
         case .procedure(let procedure):
             guard let sequence = begin(action, .procedure, .value, client) else { return }
-            run(procedure, sequence)
+            // The client's rights may have changed while the request waited.
+            run(
+                Procedure(
+                    watched: procedure.watched, requests: procedure.requests, database: procedure.database,
+                    isTransaction: procedure.isTransaction, replyVersion: procedure.replyVersion, keys: procedure.keys,
+                    user: client.restrictedName ?? procedure.user), sequence)
         case .loadScript(let source):
             guard let sequence = begin(action, .query, .value, client) else { return }
             loadScript(source, sequence)
@@ -135,7 +140,9 @@ extension ClientHandler {
         guard let interpreter else { return }
         let parts = queued.hasScripts ? [] : queued.requests.map(interpreter.part)
         let writes = parts.contains { if case .command(.mutation, _) = $0 { true } else { false } }
-        let kind: ClientFlow.Kind = queued.hasScripts ? .procedure : writes ? .mutation : .alone
+        // What concerns no keys is done when the answer comes, and may change what later commands do.
+        let isPlain = !parts.contains { if case .other = $0 { true } else { false } }
+        let kind: ClientFlow.Kind = queued.hasScripts ? .procedure : writes ? .mutation : isPlain ? .query : .alone
         guard let sequence = begin(action, kind, .transaction, client) else { return }
         let watched = client.watched
         client.unwatch()

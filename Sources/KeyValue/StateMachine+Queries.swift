@@ -47,7 +47,8 @@ extension StateMachine {
         case .databaseSizes:
             let databases = (0..<Int64(Database.count)).compactMap { Database($0) }
             return .integers(databases.map { transfers.isArriving ? 0 : Int64(clamping: rows.size(of: $0)) })
-        case .randomKey(let seed, let database): return .value(try randomKey(seed: seed, in: database, from: rows).map(Database.name(of:)))
+        case .randomKey(let seed, let database):
+            return .value(try randomKey(seed: seed, in: database, from: rows).map { name(of: $0, in: database) })
         case .range(let key, let range):
             guard let value = try rows.value(of: key) else { return .value(nil) }
             guard !range.isReversed, let positions = range.positions(byteCount: value.count) else { return .value([]) }
@@ -126,9 +127,13 @@ extension StateMachine {
         let next = isLast ? 0 : found.last?.id ?? 0
         var keys = transfers.servesAll ? found.map(\.key) : found.map(\.key).filter(transfers.shows)
         if let database, rows.size(of: database) != rows.count { keys = keys.filter { Database(of: $0) == database } }
-        if let glob = pattern.map({ Glob($0) }) { keys = keys.filter { glob.matches(database == nil ? $0 : Database.name(of: $0)) } }
+        if let glob = pattern.map({ Glob($0) }) { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
         if let kind { keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false } }
-        if database != nil { keys = keys.map(Database.name(of:)) }
-        return .page(next: next, keys: keys)
+        return .page(next: next, keys: keys.map { name(of: $0, in: database) })
+    }
+
+    /// Release 0.2.0 shows the keys of the first database as they are stored. Its replicas keep such outcomes, so its entries have to give the same.
+    private func name(of key: [UInt8], in database: Database?) -> [UInt8] {
+        database == nil || database == .first && rules == .secondLevel ? key : Database.name(of: key)
     }
 }

@@ -35,8 +35,11 @@ package struct ProcedureResult: Sendable {
     package let written: [(key: [UInt8], row: FoundRow?)]
     /// It deletes all keys of the shard. Then `written` does not say everything.
     package let deletesAll: Bool
+    /// It was stopped, as for its time limit. Its reply rests on nothing that it has read, so it is not run again.
+    package let isStopped: Bool
 
-    package init(transaction: Transaction, written: [(key: [UInt8], row: FoundRow?)], deletesAll: Bool) {
+    package init(transaction: Transaction, written: [(key: [UInt8], row: FoundRow?)], deletesAll: Bool, isStopped: Bool = false) {
+        self.isStopped = isStopped
         self.transaction = transaction
         self.written = written
         self.deletesAll = deletesAll

@@ -128,7 +128,8 @@ final class ProcedureQueue {
                 proposeNothing(for: waiting.removeFirst(), keys: [next.procedure.keys.first ?? []], at: time)
                 continue
             }
-            let isExclusive = next.isExclusive || contended.includes(next.procedure.keys, at: now)
+            // To end a hold for one procedure would cost the next exclusive one another commit.
+            let isExclusive = next.isExclusive || hold.lasts(at: now) || contended.includes(next.procedure.keys, at: now)
             if !isExclusive { hold.release() }
             guard !isExclusive || hold.acquire(areEffectsApplied: unapplied.isEmpty, at: now), !unapplied.deletesAll else { return }
             run(waiting.removeFirst(), at: time, isExclusive: isExclusive)
@@ -148,7 +149,7 @@ final class ProcedureQueue {
         followLeader()
         running = nil
         switch (view.failure, result) {
-        case (nil, let result?): propose(procedure, result, view.premises)
+        case (nil, let result?): propose(procedure, result, result.isStopped ? Premises(time: view.premises.time) : view.premises)
         case (.moved(let keys)?, _): proposeNothing(for: procedure, keys: keys, at: view.premises.time)
         case (.conflict?, _) where !view.isExclusive:
             contended.add(procedure.procedure.keys, at: now)

@@ -133,7 +133,7 @@ final class ProcedureView: ProcedureRows {
     }
 
     private func readAllKeys(_ query: Query, _ completion: @escaping (Outcome?) -> Void) {
-        guard unapplied().isEmpty else {
+        guard !unapplied().hasWrites else {
             retry = { [self] in readAllKeys(query, completion) }
             return
         }

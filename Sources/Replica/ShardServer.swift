@@ -51,7 +51,7 @@ package final class ShardServer {
     private let procedurePort: (any ProcedurePort)?
     /// Nil before the first procedure that this node has to carry out.
     private var procedures: ProcedureQueue?
-    private var turns: TurnQueue?
+    private(set) var turns: TurnQueue?
     /// This node's clients want to know of changes.
     private var reportsChanges = false
     private var isReporting = false
@@ -59,6 +59,8 @@ package final class ShardServer {
     private var watchers = ChangeWatchers()
     private(set) lazy var senders = makeSenders()
     private var claim: RangeClaim?
+    private lazy var watches: WatchRequests = WatchRequests(
+        execute: { [weak self] in self?.execute($0, isLocal: false, completion: $1) }, deliver: { [weak self] in self?.answer($0) })
     private(set) var nodesWithStreams: [NodeID] = []
     let snapshots: SnapshotExchange
     var hashVotes = TableHashVotes()
@@ -124,7 +126,7 @@ package final class ShardServer {
             node: settings.node, others: settings.peers, supportedLevel: settings.group.supportedLevel, isWitness: isWitness,
             port: snapshots, timing: timing,
             send: { loopback.send($0, to: $1) })
-        loopback.answer = { [unowned self] in answer($0) }
+        loopback.answer = { [unowned self] in if !watches.takes($0) { answer($0) } }
         clients.onChanges = { [unowned self] in onChanges($0) }
         self.snapshots.electorate = { [unowned self] in
             replica.status.level >= .replicatedSettings ? replica.tableElectorate : nil
@@ -202,12 +204,10 @@ package final class ShardServer {
         case .query(let token, .collection(let command)) where command.operation == .leaveTurn:
             turns?.leave(node, command.numbers.first ?? 0)
             loopback.send(.answer(token: token, .done), to: node)
-        case .query(let token, .modifiedSlots(let keys)) where replica.status.leads != nil && replica.status.level >= .third:
-            WatchRequest(token: token, keys: keys, execute: { [weak self] in self?.execute($0, isLocal: false, completion: $1) }) {
-                [loopback] in loopback.send($0, to: node)
-            }.begin()
         case .query(let token, let query):
-            replica.read(query, for: node == settings.node ? .local(token, isStaleAllowed: false) : .remote(node, token))
+            let reader: Reader = node == settings.node ? .local(token, isStaleAllowed: false) : .remote(node, token)
+            if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: reader) }
+            replica.read(query, for: reader)
         case .outcome, .refused, .answer, .queryRefused, .answerTooLarge: clients.received(message, from: node)
         case .noReplica: replica.hasNoReplica(node)
         case .leads: break

@@ -14,6 +14,7 @@ struct UnappliedEffects {
     private var clearing: CommandID?
 
     var isEmpty: Bool { commands.isEmpty }
+    var hasWrites: Bool { !rows.isEmpty || deletesAll }
     var deletesAll: Bool { clearing != nil }
 
     func contains(_ id: CommandID) -> Bool { commands[id] != nil }

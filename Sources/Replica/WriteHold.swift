@@ -34,6 +34,9 @@ struct WriteHold {
         return drainedAt != nil
     }
 
+    /// Whether a procedure could run exclusively at once.
+    func lasts(at now: Instant) -> Bool { drainedAt.map { now < $0 + Self.slice || !replica.hasHeldProposals } ?? false }
+
     private mutating func beginSlice(at now: Instant) {
         drainedAt = now
         deadline = now + timeMax

@@ -47,6 +47,15 @@ import Testing
         #expect(["*-1\r\n", "$-1\r\n"].contains(try client.received()))
     }
 
+    @Test func aShortTimeoutDoesNotHideAnotherKindOfValue() throws {
+        let client = try timedOut("BLPOP sorted 0.001", hasData: true)
+        client.service.answer(1)
+        #expect(try client.received() == "")
+        client.service.replies = [.outcome(.integer(1))]
+        for _ in 0..<2 { client.service.answer() }
+        #expect(try client.received().hasPrefix("-WRONGTYPE"))
+    }
+
     /// The leader gives no turn while it keeps the element for a client that came earlier.
     @Test(arguments: [true, false]) func anEarlierClientGetsTimeToTakeItsElement(isTaken: Bool) throws {
         let client = try timedOut("BLPOP list 0.001", hasData: true)

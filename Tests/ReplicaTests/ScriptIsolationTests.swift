@@ -72,10 +72,10 @@ private final class Leader: ProcedurePort {
         return outcome
     }
 
-    func finish(_ mutations: Mutation...) {
+    func finish(_ mutations: Mutation..., isStopped: Bool = false) {
         guard let run = current.take() else { return }
         let effects = Transaction(conditions: [], expected: run.expected, commands: mutations.map { .mutation($0) }, reply: [1])
-        run.completion(ProcedureResult(transaction: effects, written: [], deletesAll: false))
+        run.completion(ProcedureResult(transaction: effects, written: [], deletesAll: false, isStopped: isStopped))
         settle()
     }
 
@@ -195,6 +195,37 @@ private final class Leader: ProcedurePort {
         leader.finish(set("k", "first"))
         #expect(leader.answered == ["late"])
         #expect(leader.answer(.count) == .integer(1))
+    }
+
+    @Test func aScriptThatWasStoppedDoesNotRunAgainForTheKeysThatItHasListed() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k")
+        _ = leader.answer(.count)
+        leader.giveUp()
+        #expect(leader.answer(.count) == .integer(0))
+        leader.send("late", set("b", "1"))
+        leader.shard.run(for: .milliseconds(2_600))
+        leader.finish(isStopped: true)
+        #expect(leader.answered == ["late", "script"])
+    }
+
+    /// Otherwise each script that lists keys would take a commit of its own.
+    @Test func scriptsBehindAnExclusiveOneShareItsHold() throws {
+        let leader = try Leader()
+        leader.provokeConflict()
+        leader.sendScript("next", key: "unrelated")
+        leader.finish()
+        #expect(leader.current?.name == "next")
+        #expect(leader.answer(.count) == .integer(1))
+    }
+
+    /// A node of release 0.2.0 sends the reads behind a `WATCH` along with it.
+    @Test func watchReadsBeforeWhatComesBehindIt() throws {
+        let leader = try Leader()
+        leader.send("set", set("k", "1"))
+        let before = leader.shard.server.load.reads
+        leader.shard.server.received(.query(token: 1, .modifiedSlots(keys: [bytes("k")])), from: NodeID(rawValue: 9))
+        #expect(leader.shard.server.load.reads == before + 1)
     }
 
     @Test func effectsAreAppliedAsOfTheScriptsTime() throws {

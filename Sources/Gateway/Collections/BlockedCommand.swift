@@ -94,14 +94,18 @@ final class BlockedCommand {
     /// Reads how much there is, after the timeout. Within a transaction the leader answers that at once.
     private func look() {
         guard !isOver else { return }
-        let question = Transaction(conditions: [], commands: [.query(.collection(turn.afterWaiting))])
+        let question = Transaction(conditions: [], commands: [.query(.collection(turn.afterWaiting)), .query(.collection(turn))])
         gateway.service.execute(.command(.query(.transaction(question)))) { [self] reply in
             guard !isOver, !isPerforming else { return }
             guard case .outcome(.transaction(let outcomes?)) = reply, case .integers(let counts)? = outcomes.first else {
                 return end(with: reply)
             }
-            guard counts.contains(where: { $0 != 0 }) else { return end(with: Self.nothing) }
-            deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceTime) { [self] in perform() }
+            let hasElements = counts.contains { $0 != 0 }
+            // Another kind of value is an error only if it was there when the client came. The leader's answer says so, and may be on the way.
+            guard hasElements || outcomes.last != outcomes.first else { return end(with: Self.nothing) }
+            deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceTime) { [self] in
+                if hasElements { perform() } else if !isPerforming { end(with: Self.nothing) }
+            }
         }
     }
 

@@ -83,7 +83,8 @@ final class ProcedureRun {
 
     private func ended(with reply: String) -> ProcedureResult {
         let reply = ProcedureReply(publications: [], reply: Array(reply.utf8)).bytes
-        return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: reply), written: [], deletesAll: false)
+        return ProcedureResult(
+            transaction: Transaction(conditions: [], commands: [], reply: reply), written: [], deletesAll: false, isStopped: true)
     }
 
     private func areUnchanged(_ watched: [WatchedKey]) throws(RowsUnavailable) -> Bool {

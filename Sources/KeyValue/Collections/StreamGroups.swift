@@ -112,7 +112,8 @@ extension StateMachine {
                 entries.append(element)
                 byteCount += element.value.count + 64
                 // The rest comes with the next command.
-                return (command.number(0) < 0 || entries.count < command.number(0)) && byteCount < Self.answerBytesMax / 2
+                let hasRoom = byteCount < min(Self.answerBytesMax, rules.answerBytesMax) / 2
+                return (command.number(0) < 0 || entries.count < command.number(0)) && hasRoom
             }
         }
         let (isKept, now) = (command.number(1) != 1, rows.time)

@@ -1,0 +1,56 @@
+internal import KeyValue
+
+/// The leader's side of `WATCH`, from feature level 3 on. Keys that are absent and have no version get one through the log.
+///
+/// The versions are read like any other query, in the order of arrival: a node of release 0.2.0 sends the client's next reads along.
+final class WatchRequests {
+    /// The keys of the reads that are under way, once for each time that a request has come.
+    private var reading: [Reader: [[[UInt8]]]] = [:]
+    /// Carries out a command like one of this node's clients.
+    private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
+    private let deliver: (ReplicaAnswer) -> Void
+
+    init(execute: @escaping (Command, @escaping (ServiceReply) -> Void) -> Void, deliver: @escaping (ReplicaAnswer) -> Void) {
+        self.execute = execute
+        self.deliver = deliver
+    }
+
+    func expect(_ keys: [[UInt8]], for reader: Reader) { reading[reader, default: []].append(keys) }
+
+    /// Returns true if the answer is to a `WATCH` that needs the log. It is delivered later then.
+    func takes(_ answer: ReplicaAnswer) -> Bool {
+        guard !reading.isEmpty else { return false }
+        switch answer {
+        case .read(let reader, let outcome):
+            guard let keys = takeKeys(of: reader), case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else {
+                return false
+            }
+            complete(found, of: keys, for: reader)
+            return true
+        case .readRefused(let reader, _), .readStale(let reader): _ = takeKeys(of: reader)
+        case .applied, .refused: break
+        }
+        return false
+    }
+
+    private func takeKeys(of reader: Reader) -> [[UInt8]]? {
+        let keys = reading[reader]?.popLast()
+        if reading[reader]?.isEmpty == true { reading[reader] = nil }
+        return keys
+    }
+
+    private func complete(_ found: [Int64?], of keys: [[UInt8]], for reader: Reader) {
+        let absent = found.indices.filter { found[$0] == 0 }
+        execute(.mutation(.watchAbsent(keys: absent.map { keys[$0] }))) { [deliver] reply in
+            switch reply {
+            case .outcome(.integers(let given)) where given.count == absent.count:
+                var versions = found
+                for (index, version) in zip(absent, given) { versions[index] = version }
+                deliver(.read(reader, .integers(versions)))
+            case .outcome(let outcome): deliver(.read(reader, outcome))
+            case .failed(.unavailable), .failed(.indeterminate): deliver(.readRefused(reader, .notLeader(nil)))
+            case .failed: deliver(.readRefused(reader, .busy))
+            }
+        }
+    }
+}
