@@ -73,6 +73,7 @@ extension ClusterTests {
             let table = try #require(cluster.databases(of: node).first { $0.contains("/high/table") })
             let rows = try Program.run(["sqlite3", table, "SELECT key FROM keys; SELECT * FROM key_range"]).output
             cluster.expect(rows.split(separator: "\n") == ["x", "t||served"], "high has \(rows)")
+            try cluster.expectRefusal(of: chain.replacing("from: middle", with: "from: low"), "high has got its keys from middle")
             try cluster.serve(chain, reading: "x")
         }
     }

@@ -253,6 +253,25 @@ import Testing
         #expect([low, middle].map(\.table.table.machine.libraries.all) == [[library], [library]])
     }
 
+    /// A sender of release 0.2.0 would not copy it.
+    @Test func aShardThatAwaitsItsKeysGetsALibraryToo() throws {
+        let library = FunctionLibrary(name: bytes("jobs"), source: [], functions: [])
+        try takeUpMap()
+        #expect(try reply(to: .command(.mutation(.changeLibraries(.load([library], .append))))) == .outcome(.done))
+        #expect(middle.table.table.machine.libraries.all == [library])
+    }
+
+    /// The first try has reached `low` alone.
+    @Test func theRetryOfALibraryChangeReachesTheShardsThatMissedIt() throws {
+        let load = Mutation.changeLibraries(.load([FunctionLibrary(name: bytes("jobs"), source: [], functions: [])], .append))
+        try takeUpMap()
+        try handOver(from: "m", low, middle)()
+        try low.table.run(load)
+        #expect(try reply(to: .command(.mutation(load))) != nil)
+        #expect(middle.table.table.machine.libraries == low.table.table.machine.libraries)
+        #expect(try reply(to: .command(.mutation(load))) == .outcome(.failed(.libraryExists)))
+    }
+
     @Test func aNodeWithAnOldMapDoesNotPassOverMovedKeys() throws {
         for key in ["a", "m"] { try low.table.run(.append(key: bytes(key), value: [1])) }
         #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(2)))

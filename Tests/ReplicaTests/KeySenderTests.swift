@@ -199,6 +199,24 @@ struct KeySenderTests {
         #expect(try move.target.table.answer(.modifiedSlots(keys: keys)) == seen)
     }
 
+    /// To copy the keys takes longer than writes may wait, and the writes that get through change them all again.
+    @Test func keysThatAllChangeAfterEachHoldAreHandedOverAnyway() throws {
+        let move = try Move()
+        let pairs = (0..<30).map { Mutation.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 140_000)) }
+        try move.source.run(.setMany(pairs: pairs))
+        move.sender.start()
+        let isFinished = move.run {
+            move.now = move.now + .milliseconds(100)
+            if move.sender.isHoldOver { move.sender.endHold() }
+            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) {
+                move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
+            }
+            return move.sender.stage == .finished
+        }
+        #expect(isFinished)
+        #expect(move.target.table.rows.count == 30)
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()
@@ -222,7 +240,7 @@ private final class Move: TimingPort {
     var deleted: ReferenceTable?
     private(set) var sender: KeySender!
     private var pending: [() -> Void] = []
-    private(set) var now = Instant.zero
+    var now = Instant.zero
 
     init() throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)

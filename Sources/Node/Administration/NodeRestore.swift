@@ -33,7 +33,9 @@ package struct NodeRestore {
         let mark = try storing { () throws(StorageError) in try RestoreMark(directory: directory) }
         try plan.checkFiles()
         try storing { () throws(StorageError) in
-            for warning in try RangeCheck(cluster, shards: try storedKeys()).run() { say(warning) }
+            let ranges = RangeCheck(cluster, shards: try storedKeys())
+            try ranges.requireAllReceivers()
+            for warning in try ranges.run() { say(warning) }
             for item in plan.items { try restore(item) }
             try mark.remove()
         }

@@ -21,8 +21,8 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// `path` is the directory or the single file that `decree backup` has made. Only `checkFiles` reads whole files.
     package init(backup path: String, cluster: ClusterDescription, node: NodeID) throws(ExitFailure) {
-        var information = stat()
-        let isFile = stat(path, &information) == 0 && information.st_mode & S_IFMT == S_IFREG
+        var isDirectory: ObjCBool = false
+        let isFile = FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) && !isDirectory.boolValue
         let found = isFile ? try Self.items(inFile: path, cluster, node) : try Self.items(inDirectory: path, cluster, node)
         items = found.items
         notes =

@@ -28,9 +28,31 @@ struct RangeCheck {
         return warnings
     }
 
+    /// For a new cluster. A node of a running one may have an older map, and learns of the other shards later.
+    func requireAllReceivers() throws(StorageError) {
+        for shard in cluster.shards {
+            let moved = (shards[shard.id] ?? nil)?.transfers.all.first {
+                $0.receiver != nil && $0.stage > .copying && shard.keys.contains($0.keys.lower)
+            }
+            guard let keys = moved?.keys else { continue }
+            let text = KeyRange.text(from: keys.lower, to: keys.upper)
+            throw StorageError(.foreign, "\(shard.name) has given the keys '\(text)' to another shard: restore the backup of all shards")
+        }
+    }
+
     private func contradiction(of shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
         for transfer in transfers.all where transfer.stage > .copying {
             guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
+            if !hasOwned(transfer.keys, shard, transfers) {
+                let isOpenForIt = (shards[receiver.id] ?? nil)?.transfers.incoming?.attempt == transfer.attempt
+                guard receiver.source == shard.id || isOpenForIt else { continue }
+                return
+                    "release 0.2.0 has split \(receiver.name) off \(shard.name), which did not have its keys: see \"Splits out of order\" in docs/upgrading.md"
+            }
+            if let source = receiver.source, source != shard.id {
+                return
+                    "\(receiver.name) has got its keys from \(shard.name), and the cluster file names another shard: write from: \(shard.name)"
+            }
             if receiver.keys.lower != transfer.keys.lower { return otherRange(of: receiver, than: transfer.keys) }
         }
         guard let own = transfers.incoming else { return nil }
@@ -44,6 +66,12 @@ struct RangeCheck {
             return otherRange(of: shard, than: own.keys)
         default: return nil
         }
+    }
+
+    private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
+        guard let own = transfers.incoming else { return shard.source == nil }
+        // A first range may have been narrowed since.
+        return own.stage >= .handedOver && (own.isFirstRange || own.keys.contains(keys))
     }
 
     private func otherRange(of shard: ShardDescription, than keys: KeyBounds) -> String {
@@ -61,7 +89,9 @@ struct RangeCheck {
         let owner = cluster.ordinal(owning: key).map { cluster.shards[$0] }
         let fact =
             "\(shard.name) has the key \(KeyText.quoted(Database.name(of: key))), which the cluster file gives to \(owner?.name ?? "no shard")"
-        if stored.transfers.incoming == nil, try !hasNoKeys(owner?.id, in: hidden) { return "\(fact): clients do not find it" }
+        if stored.transfers.incoming == nil, try mayShareKeys(shard, stored, with: owner, in: hidden) {
+            return "\(fact): clients do not find it"
+        }
         let split = owner.map { ", or write from: \(shard.name) for \($0.name)" } ?? ""
         throw StorageError(.foreign, "\(fact): give \(shard.name) its former range again\(split)")
     }
@@ -74,6 +104,17 @@ struct RangeCheck {
             return "\(fact), and clients do not find them: see \"Splitting a shard\" in docs/running.md"
         }
         throw StorageError(.foreign, "\(fact): remove its from: in the cluster file")
+    }
+
+    /// Whether no boundary between the two would show all their keys, as far as this node can tell.
+    private func mayShareKeys(
+        _ shard: ShardDescription, _ stored: StoredKeys, with owner: ShardDescription?, in ranges: [KeyBounds]
+    ) throws(StorageError) -> Bool {
+        guard let owner, let files = shards[owner.id] else { return true }
+        guard let other = files, try other.key(in: ranges) != nil else { return false }
+        let (lower, upper) = shard.keys.lower.precedes(owner.keys.lower) ? (stored, other) : (other, stored)
+        guard let first = try upper.key(in: [.all]) else { return false }
+        return try lower.key(in: [KeyBounds(lower: first, upper: nil)]) != nil
     }
 
     /// False also if the shard is not here.

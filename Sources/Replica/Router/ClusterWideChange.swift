@@ -4,7 +4,7 @@ import Sharding
 
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.
 ///
-/// A new shard gets the change only if its source has handed the keys over by the time that the source has the change. Otherwise the copy brings the
+/// A new shard has to get the change only if its source has handed the keys over by the time that the source has the change. Otherwise the copy brings the
 /// change along.
 final class ClusterWideChange {
     private let mutation: Mutation
@@ -29,37 +29,51 @@ final class ClusterWideChange {
         deadline = clock.now() + timeMax
     }
 
-    func begin() { begin(in: cluster.shards.filter { $0.source == nil }) }
+    func begin() { begin(in: cluster.shards.filter { $0.source == nil }, mayHaveIt: false) }
 
-    private func begin(in shards: [ShardDescription]) {
+    /// `mayHaveIt`: the source has carried the change out, and it may have come along with the keys.
+    private func begin(in shards: [ShardDescription], mayHaveIt: Bool) {
         openCount += shards.count
-        for shard in shards { apply(in: shard) }
+        for shard in shards { apply(in: shard, mayHaveIt: mayHaveIt) }
     }
 
-    private func apply(in shard: ShardDescription) {
-        let isReceiver = shard.source != nil
-        executor(shard.id).execute(.mutation(isReceiver ? mutation.repeatable : mutation), isLocal: false) { [self] reply in
-            if reply == .keysElsewhere {
-                retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard) }
-            } else if reply == .outcome(.done) || isReceiver && reply == .outcome(.failed(.noLibrary)) {
-                findReceivers(of: shard)
-            } else {
-                end(reply)
+    private func apply(in shard: ShardDescription, mayHaveIt: Bool) {
+        executor(shard.id).execute(.mutation(mayHaveIt ? mutation.repeatable : mutation), isLocal: false) { [self] reply in
+            switch reply {
+            case .keysElsewhere: retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard, mayHaveIt: mayHaveIt) }
+            case .outcome(.failed(.noLibrary)) where mayHaveIt: findReceivers(of: shard, after: .outcome(.done))
+            // Also where the shard refuses the change: this may be the retry of one that has not reached the receivers.
+            case .outcome: findReceivers(of: shard, after: reply)
+            case .failed: end(reply)
             }
         }
     }
 
-    private func findReceivers(of shard: ShardDescription) {
+    private func findReceivers(of shard: ShardDescription, after own: ServiceReply) {
+        let isDone = own == .outcome(.done)
         executor(shard.id).execute(.query(.transfers), isLocal: false) { [self] reply in
-            guard let transfers = reply.transfers else { return end(.failed(.partlyApplied)) }
-            if transfers.hasHandedOver(partOf: shard) { return end(.failed(.outdatedMap(shard, hasWritten: true))) }
+            guard let transfers = reply.transfers else { return end(isDone ? .failed(.partlyApplied) : own) }
+            if transfers.hasHandedOver(partOf: shard) { return end(.failed(.outdatedMap(shard, hasWritten: isDone))) }
             let receivers = cluster.shards.filter { $0.source == shard.id }
-            if receivers.contains(where: { transfers[$0.id.rawValue]?.stage == .handingOver }) {
-                return retry(or: .partlyApplied) { [self] in findReceivers(of: shard) }
+            if isDone, receivers.contains(where: { transfers[$0.id.rawValue]?.stage == .handingOver }) {
+                return retry(or: .partlyApplied) { [self] in findReceivers(of: shard, after: own) }
             }
-            begin(in: receivers.filter { transfers[$0.id.rawValue]?.stage ?? .copying >= .handedOver })
-            end(.outcome(.done))
+            for receiver in receivers {
+                if transfers[receiver.id.rawValue]?.stage ?? .copying >= .handedOver {
+                    begin(in: [receiver], mayHaveIt: isDone)
+                } else if isDone, case .changeLibraries = mutation {
+                    offer(to: receiver)
+                }
+            }
+            end(own)
         }
+    }
+
+    /// A sender of release 0.2.0 copies the libraries only at its beginning, and a split may be given up. So a shard without keys gets them too, if
+    /// it can be reached.
+    private func offer(to receiver: ShardDescription) {
+        openCount += 1
+        executor(receiver.id).execute(.mutation(mutation.repeatable), isLocal: false) { [self] _ in end(.outcome(.done)) }
     }
 
     private func retry(or failure: ServiceFailure, _ body: @escaping () -> Void) {

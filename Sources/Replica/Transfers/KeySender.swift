@@ -139,8 +139,12 @@ package final class KeySender {
         forget()
     }
 
+    /// Whether writes have been held back for as long as they may.
+    package var isHoldOver: Bool { throttle.holdsUntil.map { timing.now >= $0 } ?? false }
+
+    package func endHold() { throttle.endHold() }
+
     package func tick() {
-        throttle.tick(at: timing.now)
         guard let (until, then) = waiting, timing.now >= until else { return }
         waiting = nil
         then()
@@ -273,6 +277,8 @@ package final class KeySender {
         if let scannedUpTo { return scan(after: scannedUpTo) }
         if let (id, key, next) = collections.nextUnfinished() { return readElements(of: id, key, from: next) }
         isFirstPass = false
+        // The same keys change again and again. Only their own commands wait from here on.
+        if throttle.isInVain { return handOver() }
         if collections.changedCount > elementBatch.count { return readChangedElements() }
         if changedKeys.count > (hasReadChangedKeys ? keyBatch.count : 0) { return readChangedKeys() }
         // What is left takes one or two more steps.
@@ -293,7 +299,7 @@ package final class KeySender {
 
     private func beginStep() {
         let held = holdsWrites
-        throttle.beginStep(at: timing.now)
+        throttle.beginStep(backlog: isFirstPass ? nil : changedKeys.count + collections.changedCount, at: timing.now)
         if held != holdsWrites { timing.requestTurn() }
     }
 

@@ -31,6 +31,8 @@ final class KeySenders {
 
     func tick() {
         if timing.now >= asksAt { ask() }
+        // The holds of several senders must not add up.
+        if senders.contains(where: \.isHoldOver) { for sender in senders { sender.endHold() } }
         for sender in senders { sender.tick() }
     }
 

@@ -7,7 +7,13 @@ extension ShardServer {
     func makeSenders() -> KeySenders {
         func makeSender(_ receiver: ShardDescription) -> KeySender {
             let access = KeySender.Access(
-                write: { [unowned self] in execute(.mutation($0), isLocal: false, completion: $1) },
+                write: { [unowned self] mutation, completion in
+                    execute(.mutation(mutation), isLocal: false) { [weak self] reply in
+                        // Blocked clients have to go on waiting at the new shard, and no change of a key tells them so.
+                        if case .transfer(.handOver) = mutation { self?.turns?.changed(nil) }
+                        completion(reply)
+                    }
+                },
                 read: { [unowned self] query, completion in
                     // The table has to report changes from here on.
                     followInterest()

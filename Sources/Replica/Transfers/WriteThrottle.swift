@@ -10,6 +10,7 @@ struct WriteThrottle {
     private static let burstMax: Double = 16
     /// What one huge command adds beyond this is forgiven.
     private static let debtMax: Double = 96
+    private static let vainHoldsMax: Int = 3
 
     /// The longest time for which a write is held back.
     private let holdMax: TimeSpan
@@ -17,19 +18,35 @@ struct WriteThrottle {
     /// Nil while writes are not held back.
     private(set) var holdsUntil: Instant?
 
+    private var hasHoldRunOut: Bool = false
+    /// The fewest rows that were left to copy when a hold had run out, and how many holds have not got below that.
+    private var leastBacklog: Int = .max
+    private var vainHoldCount: Int = 0
+
+    /// The writes that follow each hold change as much as it has copied.
+    var isInVain: Bool { vainHoldCount >= Self.vainHoldsMax }
+
     init(holdMax: TimeSpan) { self.holdMax = holdMax }
 
     /// Writers have added `count` rows to the copy's work, of which one step takes `perStep`.
     mutating func added(_ count: Int, perStep: Int) { debt = min(debt + Double(count) / Double(perStep), Self.debtMax) }
 
-    mutating func beginStep(at now: Instant) {
+    /// `backlog` counts the changed rows that wait; nil during the first pass, which does not work on them.
+    mutating func beginStep(backlog: Int?, at now: Instant) {
+        if hasHoldRunOut, let backlog {
+            vainHoldCount = backlog < leastBacklog ? 0 : vainHoldCount + 1
+            leastBacklog = min(leastBacklog, backlog)
+        }
+        hasHoldRunOut = false
         debt = max(debt - Self.share, 0)
-        let until = holdsUntil ?? now + holdMax
-        holdsUntil = debt > Self.burstMax && now < until ? until : nil
+        holdsUntil = debt > Self.burstMax && !isInVain ? holdsUntil ?? now + holdMax : nil
     }
 
-    /// A step that takes long does not hold writes back any longer.
-    mutating func tick(at now: Instant) { if let holdsUntil, now >= holdsUntil { self.holdsUntil = nil } }
+    /// Writes have waited for as long as they may.
+    mutating func endHold() {
+        if holdsUntil != nil { hasHoldRunOut = true }
+        holdsUntil = nil
+    }
 
     mutating func reset() { self = WriteThrottle(holdMax: holdMax) }
 }

@@ -38,7 +38,7 @@ package struct StoredKeys: Sendable {
         return found ?? nil
     }
 
-    /// The same for keys that the log names behind the table's file. After a crash they may be acknowledged, and in no table yet.
+    /// The same for keys that the log writes behind the table's file. After a crash they may be acknowledged, and in no table yet.
     package func loggedKey(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
         guard !ranges.isEmpty, case .replica(let directory) = files else { return nil }
         let replica = try ReplicaInspection(directory: directory, entriesMax: 0)
@@ -46,10 +46,22 @@ package struct StoredKeys: Sendable {
         guard written < replica.lastSlot else { return nil }
         for inspected in try ReplicaInspection(directory: directory, entriesMax: written.distance(to: replica.lastSlot)).lastEntries {
             guard case .command(let bytes)? = inspected.entry?.content, let command = try? SessionCommand(bytes: bytes) else { continue }
-            let keys = Command.mutation(command.mutation).keys.all
+            let keys = Self.keys(writtenBy: command.mutation)
             if let key = keys.first(where: { key in ranges.contains { $0.contains(key) } }) { return key }
         }
         return nil
+    }
+
+    /// Leaves out what is only watched or deleted: release 0.2.0 has logged watched keys of other shards.
+    private static func keys(writtenBy mutation: Mutation) -> [[UInt8]] {
+        switch mutation {
+        case .transaction(let transaction):
+            transaction.commands.flatMap { command -> [[UInt8]] in
+                if case .mutation(let part) = command { keys(writtenBy: part) } else { [] }
+            }
+        case .delete, .getAndDelete, .deleteIfEqual, .removeExpired, .watchAbsent: []
+        default: Command.mutation(mutation).keys.all
+        }
     }
 
     private func tablePath() throws(StorageError) -> String? {
