@@ -204,6 +204,10 @@ package final class ShardServer {
         case .query(let token, .collection(let command)) where command.operation == .leaveTurn:
             turns?.leave(node, command.numbers.first ?? 0)
             loopback.send(.answer(token: token, .done), to: node)
+        case .query(let token, .modifiedSlots) where replica.status.level == .first:
+            // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
+            loopback.send(
+                .queryRefused(token: token, .notLeader(replica.status.leads == nil ? replica.status.leader?.rawValue : nil)), to: node)
         case .query(let token, let query):
             let reader: Reader = node == settings.node ? .local(token, isStaleAllowed: false) : .remote(node, token)
             if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: reader) }

@@ -71,6 +71,7 @@ extension Replica {
 
     /// Reads this replica's table as of the log's time, without a proof of leadership.
     func readAtLogTime(_ query: Query, for reader: Reader) {
+        guard reads.count < limits.readsMax else { return answer(.readRefused(reader, .busy)) }
         handOverReads()
         reads.repeatNow(query, ReadQueue.Read(reader: reader, arrivedAt: timing.now, ballot: nil), table, at: ReadTime())
     }
