@@ -27,6 +27,7 @@ final class WholeNodeRun {
 
     /// For so long after the faults, and after its own start, something may keep failing.
     private static let recoveryTime = TimeSpan.milliseconds(20_000)
+    private static let furtherFaultTime: TimeSpan = .milliseconds(15_000)
 
     init(_ simulation: Simulation, _ plan: ClusterPlan) {
         self.simulation = simulation
@@ -52,6 +53,11 @@ final class WholeNodeRun {
         let applying = start("operator") { try Operator($0).run() }
         faults.start()
         simulation.run(for: load)
+        // A second split or a restore comes late in the plan, and would meet no fault otherwise.
+        if options.seed >= 10_000, options.seed.isMultiple(of: 2), options.omissions.loadMilliseconds == nil {
+            let end = simulation.now + Self.furtherFaultTime
+            while simulation.violations.isEmpty, !applying.isFinished, simulation.now < end { simulation.run(for: .milliseconds(100)) }
+        }
         faults.stop(down: [])
         faultsEndedAt = simulation.now
         // Splits and moves have to end beside the load, unless the seed has drawn queues that the load fills.
