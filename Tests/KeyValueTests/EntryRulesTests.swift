@@ -43,8 +43,10 @@ import Testing
         try shard.run(.collection(CollectionCommand(.groupCreate, [list], items: [group])))
         let read = Mutation.collection(CollectionCommand(.groupRead, [list], numbers: [-1, 0, -1, -1], items: [group, consumer]))
         let before = shard.table.rows.allElements.map(\.element)
-        #expect(try apply(read, limit: 300, to: &shard) == .failed(.answersTooLarge))
+        #expect(try apply(read, limit: 100, to: &shard) == .failed(.answersTooLarge), "not even one entry fits")
         #expect(shard.table.rows.allElements.map(\.element) == before)
+        var inParts = shard
+        #expect((100...300).contains(try apply(read, limit: 300, to: &inParts).byteCount), "the rest comes with the next command")
         var older = shard
         #expect(try apply(read, limit: 1000, to: &shard) == apply(read, limit: nil, to: &older))
         #expect(shard.table.rows == older.table.rows && shard.table.rows.allElements.map(\.element) != before)
