@@ -34,8 +34,9 @@ extension Simulation {
     }
 
     /// While a node still runs a former release, no entry may raise the feature level beyond it, because that node could not apply what follows.
-    func levelProblem(_ entries: [SlottedEntry]) -> String? {
-        guard let old = nodes.first(where: { !$0.isUpgraded }) else { return nil }
+    /// A whole node without a replica applies nothing of the shard.
+    func levelProblem(_ entries: [SlottedEntry], shard ordinal: Int) -> String? {
+        guard let old = nodes.first(where: { !$0.isUpgraded && (!options.isWholeNode || hasPlace($0, shard: ordinal)) }) else { return nil }
         for row in entries {
             if case .settings(let settings) = row.entry.content, settings.level > old.supportedLevel {
                 return
@@ -55,8 +56,10 @@ extension Simulation {
     }
 
     /// A node without a table learns of an outcome only by a message. While replicas move, a node may lose its table after the leader has looked.
+    /// Below feature level 3 answers have no limit.
     func sizeProblem(_ message: ServiceMessage, to receiver: NodeID, shard ordinal: Int) -> String? {
-        guard case .outcome(_, _, let outcome) = message, plan?.hasMoves == false, outcome.byteCount > limits.messageBytesMax,
+        guard case .outcome(_, _, let outcome) = message, plan?.hasMoves == false, formerLevel == nil,
+            outcome.byteCount > limits.messageBytesMax,
             isWitness(node(receiver), shard: ordinal) || !hasPlace(node(receiver), shard: ordinal)
         else { return nil }
         return "bounds: an outcome for \(receiver) has \(outcome.byteCount) bytes, and a message carries \(limits.messageBytesMax)"

@@ -233,7 +233,7 @@ extension ShardLife: LedgerPort, TablePort {
     func commit(_ write: LedgerWrite) {
         if commitUnderWay != nil { simulation.fail("ports: \(place) has two writes under way") }
         commitUnderWay = write
-        check(simulation.levelProblem(write.entries))
+        check(simulation.levelProblem(write.entries, shard: ordinal))
         check(simulation.sizeProblem(write.entries))
         if let promise = write.promise { simulation.leases[ordinal].writes(promise, at: node.id, simulation.now) }
         check(node.acceptors[ordinal].commits(write, &simulation.votes[ordinal]))
