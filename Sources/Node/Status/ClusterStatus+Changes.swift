@@ -4,7 +4,7 @@ import Sharding
 /// The map, and the changes that are under way.
 extension ClusterStatus {
     /// The same with the map as one more shard, for what treats all groups alike. A map that waits for its bootstrap is left out.
-    var withMap: ClusterStatus {
+    package var withMap: ClusterStatus {
         guard nodes.contains(where: { $0.status?.map?.replica?.configuration ?? 0 > 0 }) else { return self }
         var status = self
         for place in nodes.indices {

@@ -1,6 +1,6 @@
 import Foundation
 import RESP
-import Sharding
+package import Sharding
 
 /// The status reports of all nodes, side by side.
 package struct ClusterStatus: Codable, Hashable, Sendable {
@@ -47,11 +47,19 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
 
     /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
     static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus {
-        let answers = cluster.nodes.map { node in
+        gather(cluster, at: addresses) { _, address in Result { () throws(QueryError) in try status(of: address, access) } }
+    }
+
+    package static func gather(
+        _ cluster: ClusterDescription, at addresses: [String: Address] = [:],
+        ask: (NodeDescription, Address) throws -> Result<StatusDocument, QueryError>
+    ) rethrows -> ClusterStatus {
+        let answers = try cluster.nodes.map { node in
             let address = addresses[node.name] ?? node.client
             var answer = Answer(name: node.name, datacenter: node.datacenter, client: address.description)
-            do throws(QueryError) { answer.status = try status(of: address, access) } catch {
-                answer.error = error.description
+            switch try ask(node, address) {
+            case .success(let status): answer.status = status
+            case .failure(let error): answer.error = error.description
             }
             return answer
         }

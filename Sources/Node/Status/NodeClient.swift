@@ -6,12 +6,12 @@ import RESP
 import Sharding
 import Synchronization
 
-struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
-    let description: String
+package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
+    package let description: String
     /// The node has answered, and this is what it has said.
     let isAnswer: Bool
 
-    init(_ description: String, isAnswer: Bool = false) {
+    package init(_ description: String, isAnswer: Bool = false) {
         self.description = description
         self.isAnswer = isAnswer
     }

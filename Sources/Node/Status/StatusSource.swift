@@ -90,97 +90,14 @@ final class StatusSource: NodeDescriber {
 
     private func document(_ states: [ShardID: ShardState], _ peers: [PeerStatus], _ counters: TransportCounters) -> StatusDocument {
         let sizes = disk.sizes.replicas
-        // Another loop may not know a new shard yet.
-        func view(of shard: ShardDescription) -> StatusDocument.Shard {
-            var view = states[shard.id]?.report.map { status(shard, $0) } ?? status(shard, leader: states[shard.id]?.remoteLeader)
-            view.nodes = cluster.nodes(of: shard).map(name)
-            view.fileBytes = sizes[shard.name]?.total
-            return view
+        var document = StatusComposer(cluster).document(of: node, map: map, peers: peers, counters) { shard in
+            // Another loop may not know a new shard yet.
+            StatusComposer.Group(
+                report: states[shard.id]?.report, remoteLeader: states[shard.id]?.remoteLeader, fileBytes: sizes[shard.name]?.total)
         }
-        var map = map
-        map.replica = view(of: cluster.map)
-        return StatusDocument(
-            version: Version.text, supportedFeatureLevel: FeatureLevel.newest.rawValue, cluster: cluster.name, node: node.name,
-            datacenter: (cluster.node(node.id) ?? node).datacenter, processID: getpid(),
-            uptimeSeconds: Int64((WallClock.microseconds() &- startedAt) / 1_000_000), clients: shards.gateway?.connectedClients ?? 0,
-            nodes: cluster.nodes.map {
-                .init(name: $0.name, datacenter: $0.datacenter, peer: $0.peer.description, client: $0.client.description)
-            },
-            shards: cluster.shards.map(view), peers: peers.map(status),
-            transport: StatusDocument.Transport(counters), map: map)
-    }
-
-    private func status(_ shard: ShardDescription, _ report: ShardReport) -> StatusDocument.Shard {
-        StatusDocument.Shard(
-            name: shard.name, keys: shard.keys.text, role: report.role.rawValue, leader: report.leader.map(name),
-            preferredLeader: shard.preferredLeader.map(name),
-            promised: .init(round: report.promised.round, node: name(report.promised.node)), chosenUpTo: report.chosenUpTo.rawValue,
-            appliedUpTo: report.appliedUpTo.rawValue, lastSlot: report.lastSlot.rawValue,
-            tableHash: report.tableHash.map { .init(slot: $0.slot.rawValue, hash: hexadecimal($0.value)) },
-            dispute: report.dispute.map { dispute in
-                .init(slot: dispute.slot.rawValue, tables: dispute.tables.map { .init(node: name($0.node), hash: hexadecimal($0.hash)) })
-            },
-            incarnation: report.incarnation.description, boot: report.boot.count, configuration: report.configurationNumber,
-            voters: report.members.filter(\.isVoter).map { name($0.node) }, waitingFor: report.awaited.map(name),
-            holdsLease: report.holdsLease, isHandingOver: report.isHandingOver, isQuiescent: report.isQuiescent,
-            stalenessMilliseconds: report.staleness?.milliseconds,
-            members: report.members.map {
-                .init(node: name($0.node), incarnation: $0.incarnation.description, isVoter: $0.isVoter)
-            }, isConfigurationPending: report.isConfigurationPending, compactedUpTo: report.compactedUpTo.rawValue, hasRoom: report.hasRoom,
-            fetching: report.fetching.map { progress in
-                .init(
-                    source: progress.source.map(name), slot: progress.slot.rawValue, storedBytes: progress.storedBytes,
-                    byteCount: progress.byteCount)
-            },
-            snapshot: report.newestSnapshot.map {
-                .init(slot: $0.slot.rawValue, byteCount: $0.byteCount, hash: hexadecimal($0.hash))
-            },
-            followers: report.peers.map { peer in
-                let acknowledged = min(peer.acknowledged, report.chosenUpTo)
-                return .init(
-                    node: name(peer.node), acknowledgedUpTo: peer.acknowledged.rawValue, appliedUpTo: peer.appliedUpTo.rawValue,
-                    lag: report.chosenUpTo.rawValue - acknowledged.rawValue)
-            }, featureLevel: report.level.rawValue, alpha: report.alpha, isDispensable: report.isDispensable,
-            olderCopy: report.olderCopy.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
-            keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil)
-    }
-
-    private func keyMove(_ progress: KeyMoveProgress) -> StatusDocument.KeyMove {
-        let shard = cluster.shards.first { $0.id == progress.receiver }
-        return StatusDocument.KeyMove(shard: shard?.name ?? "", stage: "\(progress.stage)", copiedCount: progress.copiedCount)
-    }
-
-    /// Of a shard without a replica here.
-    private func status(_ shard: ShardDescription, leader: NodeID?) -> StatusDocument.Shard {
-        StatusDocument.Shard(
-            name: shard.name, keys: shard.keys.text, role: StatusDocument.Shard.withoutReplica, leader: leader.map(name),
-            preferredLeader: shard.preferredLeader.map(name), promised: .init(round: 0, node: "-"), chosenUpTo: 0, appliedUpTo: 0,
-            lastSlot: 0,
-            incarnation: "", boot: 0, configuration: 0, voters: [], waitingFor: [], holdsLease: false, isHandingOver: false, followers: [])
-    }
-
-    private func status(_ peer: PeerStatus) -> StatusDocument.Peer {
-        StatusDocument.Peer(
-            node: name(peer.node), path: peer.path.rawValue, isConnected: peer.isConnected,
-            sentByDatagram: peer.messagesSentByDatagram, receivedByDatagram: peer.messagesReceivedByDatagram,
-            sentByStream: peer.messagesSentByStream, receivedByStream: peer.messagesReceivedByStream, queuedBytes: peer.queueByteCount,
-            protocolVersion: peer.version, hearsByUDP: peer.usesDatagrams ? peer.ways.contains(.datagramsIn) : nil,
-            reachesByUDP: peer.usesDatagrams ? peer.ways.contains(.datagramsOut) : nil, hearsByTCP: peer.ways.contains(.streamIn),
-            reachesByTCP: peer.ways.contains(.streamOut))
-    }
-
-    private func name(_ id: NodeID) -> String { id.rawValue == 0 ? "-" : cluster.node(id)?.name ?? "\(id)" }
-}
-
-extension StatusDocument.Transport {
-    init(_ counters: TransportCounters) {
-        self.init(
-            datagramsSent: counters.datagramsSent, datagramsReceived: counters.datagramsReceived,
-            datagramBytesSent: counters.datagramBytesSent, datagramBytesReceived: counters.datagramBytesReceived,
-            streamFramesSent: counters.framesSent, streamFramesReceived: counters.framesReceived,
-            streamBytesSent: counters.streamBytesSent, streamBytesReceived: counters.streamBytesReceived,
-            dropped: Dictionary(uniqueKeysWithValues: counters.dropped.map { ($0.key.rawValue, $0.value) }),
-            queueDropped: counters.queueDropped, oversizeDropped: counters.oversizeDropped, reconnects: counters.reconnects,
-            sendErrors: counters.sendErrors)
+        document.processID = getpid()
+        document.uptimeSeconds = Int64((WallClock.microseconds() &- startedAt) / 1_000_000)
+        document.clients = shards.gateway?.connectedClients ?? 0
+        return document
     }
 }
