@@ -105,7 +105,7 @@ let package = Package(
             "Simulator",
             [
                 "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Transport", "SQLite", "Storage", "FaultVFS", "Linearizability",
-                "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber",
+                "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node",
                 nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),

@@ -10,6 +10,8 @@ package struct GroupClock {
     private var correctedAt = Instant.zero
     /// The same for the wall clocks of the nodes.
     private var wallLeads: [NodeID: Int64] = [:]
+    /// When a leader without a time stops waiting for the wall clocks of the other voters.
+    private var beginsAt: Instant?
 
     /// A correction makes the time run faster or slower by at most this.
     private static let correctionPerMille: Int64 = 1
@@ -18,6 +20,9 @@ package struct GroupClock {
     /// The leader corrects the time about this often.
     private static let correctionInterval = TimeSpan.milliseconds(1000)
     private static let firstCorrectionInterval = TimeSpan.milliseconds(10)
+    /// Wall clocks that differ by more than this are not all right.
+    private static let agreement: TimeSpan = .milliseconds(100)
+    private static let waitForVoters: TimeSpan = .milliseconds(500)
 
     package init() {}
 
@@ -69,6 +74,13 @@ package struct GroupClock {
             let most = sinceLast.nanoseconds / 1000 * Self.correctionPerMille
             self.lead = lead + min(max(reached - lead, -most), most)
         } else {
+            // The slowest clock of a bare quorum may be the wrong one. The group would lag for long, and its keys would lose that much of
+            // their TTLs when they move to a shard that does not lag.
+            if leads.count < electorate.voters.count, leads[0] - reached > Self.agreement.nanoseconds {
+                let deadline = beginsAt ?? now + Self.waitForVoters
+                beginsAt = deadline
+                guard now >= deadline else { return }
+            }
             lead = reached
         }
     }

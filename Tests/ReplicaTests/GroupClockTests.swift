@@ -22,7 +22,22 @@ private let day: UInt64 = 86_400_000
 
     @Test(arguments: [[10 * day, 11 * day, 10 * day], [10 * day, 10 * day, 9 * day], [11 * day, nil, 10 * day]] as [[UInt64?]])
     func oneWrongClockDoesNotMoveTheTime(clocks: [UInt64?]) {
-        #expect(clock(clocks, at: after(5)).time(at: after(7)) == 10 * day + 2)
+        var clock = clock(clocks, at: after(5))
+        if clock.time(at: after(5)) == nil { clock.correct(by: all, at: after(505)) }
+        #expect(clock.time(at: after(507)) == 10 * day + 502)
+    }
+
+    @Test func aSlowClockOfTheFirstQuorumDoesNotMakeTheTimeLag() {
+        var clock = clock([10 * day, 9 * day, nil], at: after(5))
+        clock.correct(by: all, at: after(504))
+        #expect(clock.time(at: after(504)) == nil)
+        clock.note(wallClock: Stamp(rawValue: 10 * day + 499), of: nodes[2], at: after(504))
+        clock.correct(by: all, at: after(504))
+        #expect(clock.time(at: after(505)) == 10 * day + 500)
+    }
+
+    @Test func aQuorumThatAgreesWaitsForNoOtherClock() {
+        #expect(clock([day + 100, nil, day], at: after(5)).time(at: after(7)) == day + 2)
     }
 
     @Test func theTimeIsUnknownBeforeAQuorumHasSaidWhatItHas() {

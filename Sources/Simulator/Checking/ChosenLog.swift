@@ -61,6 +61,11 @@ package struct ChosenLog: Sendable {
         return replay.effects[name] ?? []
     }
 
+    mutating func copyProblem() -> String? {
+        try? replayKnown()
+        return replay.copyProblem
+    }
+
     private mutating func replayKnown() throws {
         while Int(replay.upTo.rawValue) < entries.count, let entry = entries[Int(replay.upTo.rawValue)] { try replay.apply(entry) }
     }

@@ -13,6 +13,8 @@ struct LogReplay: Sendable {
     private(set) var effective: [SessionCommand] = []
     /// For each mutation's name, the slots in which it took effect.
     private(set) var effects: [String: [Slot]] = [:]
+    /// The first thing that has gone wrong in a copy of moving keys.
+    private(set) var copyProblem: String?
 
     /// Sessions end at this slot.
     private let origin: Slot
@@ -21,9 +23,13 @@ struct LogReplay: Sendable {
 
     mutating func apply(_ entry: Entry) throws {
         upTo = upTo.next
-        if let (command, hasTakenEffect) = try Self.apply(entry, at: upTo, to: &table), hasTakenEffect {
-            effective.append(command)
-            if let name = command.mutation.effectName { effects[name, default: []].append(upTo) }
+        let transfers = table.machine.transfers
+        if let (command, outcome, hasTakenEffect) = try Self.apply(entry, at: upTo, to: &table) {
+            copyProblem = copyProblem ?? CopyCheck.problem(command.mutation, outcome, under: transfers).map { "\($0) (slot \(upTo))" }
+            if hasTakenEffect {
+                effective.append(command)
+                if let name = command.mutation.effectName { effects[name, default: []].append(upTo) }
+            }
         }
         if upTo == origin { table.forgetSessions() }
         if upTo.rawValue % UInt64(Self.snapshotInterval) == 0 { snapshots.append(table) }
@@ -43,14 +49,14 @@ struct LogReplay: Sendable {
 
     private static func apply(
         _ entry: Entry, at slot: Slot, to table: inout ReferenceTable
-    ) throws -> (SessionCommand, hasTakenEffect: Bool)? {
+    ) throws -> (SessionCommand, Outcome, hasTakenEffect: Bool)? {
         guard case .command(let bytes) = entry.content else { return nil }
         let command = try SessionCommand(bytes: bytes)
         let wasKept = table.sessions.session(command.session)?.kept[command.sequence] != nil
         let outcome = try table.apply(command, slot: slot.rawValue, stamp: entry.stamp.rawValue)
         let isKept = table.sessions.session(command.session)?.kept[command.sequence] != nil
         // Nothing has happened if a watched key had changed, or if another shard has the key.
-        return (command, isKept && !wasKept && outcome != .transaction(nil) && outcome != .failed(.keysElsewhere))
+        return (command, outcome, isKept && !wasKept && outcome != .transaction(nil) && outcome != .failed(.keysElsewhere))
     }
 }
 

@@ -11,6 +11,7 @@ extension Simulation {
             let calls = CallChecks(calls(ofShard: ordinal), clocksAreRightUntil: clocksAreRightUntil)
             var problems = calls.answers { node($0).life?.number == $1 }
             if let problem = chosen[ordinal].problem { problems.append(problem) }
+            if let problem = chosen[ordinal].copyProblem() { problems.append(problem) }
             problems += calls.effects(of: servers(ofShard: ordinal).flatMap { chosen[$0].effective() })
             problems += calls.localReads(
                 stalenessMax: cluster.settings.stalenessMax + (options.scenario?.unseenTime ?? .zero),

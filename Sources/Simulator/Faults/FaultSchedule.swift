@@ -58,8 +58,10 @@ final class FaultSchedule {
         }
     }
 
+    var isCalm: Bool { kinds.isEmpty }
+
     func start() {
-        guard !kinds.isEmpty else { return }
+        guard !isCalm else { return }
         if kinds.contains(.clockBeyondBound), isWanted(.clockBeyondBound) {
             for node in simulation.nodes { strikeClock(.clockBeyondBound, node) }
         }

@@ -6,10 +6,8 @@ import Sharding
 /// Keys come in families: those that begin with `a`, `b` and so on. In the last map, shard *n* begins with family *n*.
 struct ClusterPlan {
     enum Step {
-        /// These shards are new, and get their keys.
-        case split([Int])
-        /// One replica of the shard goes to another node.
-        case move(Int)
+        /// The shards of `splits` are new, and get their keys. One replica of the shard `move` goes to another node.
+        case change(splits: [Int], move: Int?)
         /// The cluster is backed up, and a new one is restored in its place.
         case restore
     }
@@ -53,7 +51,7 @@ struct ClusterPlan {
         draw()
     }
 
-    var hasMoves: Bool { steps.contains { if case .move = $0 { true } else { false } } }
+    var hasMoves: Bool { steps.contains { if case .change(_, _?) = $0 { true } else { false } } }
 
     /// Every group that exists at some time, as the first map that has it describes it. The map's own group comes last.
     var groups: ClusterDescription {
@@ -83,11 +81,14 @@ struct ClusterPlan {
             let choice = random.below(missing.count + movesLeft + restoresLeft)
             if choice < missing.count {
                 let count = missing.count > 1 && random.isTrue(perMille: 300) ? 2 : 1
+                let moved = movesLeft > 0 && random.isTrue(perMille: 400) ? move() : nil
+                if moved != nil { movesLeft -= 1 }
                 split(Array(missing.prefix(count)))
+                steps.append(.change(splits: Array(missing.prefix(count)), move: moved))
                 missing.removeFirst(count)
             } else if choice < missing.count + movesLeft {
                 movesLeft -= 1
-                move()
+                steps.append(.change(splits: [], move: move()))
             } else {
                 restoresLeft -= 1
                 steps.append(.restore)
@@ -107,17 +108,17 @@ struct ClusterPlan {
     private mutating func split(_ ordinals: [Int]) {
         let sources = ordinals.map { ordinal in shards[..<ordinal].lastIndex { $0 != nil } }
         for (ordinal, source) in zip(ordinals, sources) { add(ordinal, source: source) }
-        steps.append(.split(ordinals))
     }
 
-    private mutating func move() {
+    /// Returns the shard.
+    private mutating func move() -> Int? {
         let ordinal = random.pick(shards.indices.filter { shards[$0] != nil })
-        guard var shard = shards[ordinal] else { return }
+        guard var shard = shards[ordinal] else { return nil }
         let (leaving, coming) = (random.pick(shard.members), random.pick(base.nodes.map(\.id).filter { !shard.members.contains($0) }))
         shard.members = (shard.members.filter { $0 != leaving } + [coming]).sorted()
         if shard.leader == leaving { shard.leader = nil }
         shards[ordinal] = shard
-        steps.append(.move(ordinal))
+        return ordinal
     }
 
     private var currentMap: ClusterDescription {

@@ -1,5 +1,6 @@
 import FaultVFS
 import KeyValue
+import Node
 import Paxos
 import RESP
 import Replica
@@ -49,13 +50,14 @@ struct ClusterRestore {
         var bytes: [UInt8] = []
         try admin.insist("no node gives a snapshot of \(shard.name)") {
             let node = simulation.node(program.random.pick(map.nodes(of: shard).filter { !shard.witnesses.contains($0) }))
-            guard let offer = try admin.ask(node, ["SNAPSHOT", shard.name])?.items, let slot = offer[0].number, slot >= max(chosen, 1)
+            guard case .success(.array(let offer)) = try admin.ask(node, ["SNAPSHOT", shard.name]), let slot = offer[0].number,
+                slot >= max(chosen, 1)
             else {
                 return false
             }
             bytes = []
             while bytes.count < offer[1].number ?? 0 {
-                guard case .bulk(let piece)? = try admin.ask(node, ["SNAPSHOT", "READ", shard.name, "\(slot)", "\(bytes.count)"]),
+                guard case .success(.bulk(let piece)) = try admin.ask(node, ["SNAPSHOT", "READ", shard.name, "\(slot)", "\(bytes.count)"]),
                     !piece.isEmpty
                 else { return false }
                 bytes += piece

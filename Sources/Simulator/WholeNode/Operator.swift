@@ -1,11 +1,12 @@
 import KeyValue
+import Node
 import Paxos
 import RESP
 import Replica
 import Sharding
 
-/// Does what `decree apply` does for each map of the plan: writes it into the map's group, and splits shards and moves replicas with the
-/// commands of `DECREE`. It reads the replicas' reports in place of `DECREE STATUS`.
+/// Runs `decree apply` for each map of the plan. It writes the map's epoch into the map's group, and leaves the rest to the production
+/// `ShardChanges`.
 final class Operator {
     private unowned let program: Program
     private unowned let whole: WholeNodeRun
@@ -27,8 +28,7 @@ final class Operator {
         for step in whole.plan.steps {
             try writeNextMap()
             switch step {
-            case .split(let ordinals): for ordinal in ordinals { try split(ordinal) }
-            case .move(let ordinal): try move(ordinal)
+            case .change(let splits, let move): try apply(splits: splits, move: move)
             case .restore: try ClusterRestore(self, program).run()
             }
             try program.sleep(milliseconds: 0...600)
@@ -45,14 +45,11 @@ final class Operator {
         }
     }
 
-    /// Sends one of Decree's own commands. Nil after any error: `decree apply` tries again, too.
-    func ask(_ node: SimulatedNode, _ words: [String]) throws -> RESPValue? {
+    /// Sends one of Decree's own commands.
+    func ask(_ node: SimulatedNode, _ words: [String]) throws -> Result<RESPValue, QueryError> {
         let response = try connections[Int(node.id.rawValue) - 1].send(Request(keyless: ["DECREE"] + words).expecting("ERR", "NOTLEADER"))
-        lastError = response.error
-        return response.isDone ? response.value : nil
+        return response.isDone ? .success(response.value) : .failure(QueryError(response.error ?? "no answer"))
     }
-
-    private var lastError: String?
 
     // MARK: The map
 
@@ -78,61 +75,61 @@ final class Operator {
         }
     }
 
-    // MARK: Splits
+    // MARK: Splits and moves
 
-    private func split(_ ordinal: Int) throws {
-        guard let shard = simulation.group(ordinal, in: map), let source = shard.source.map(simulation.ordinal) else { return }
-        // An interrupted `decree apply` leaves a shard in the map whose split has not begun.
+    private func apply(splits: [Int], move: Int?) throws {
+        // An interrupted `decree apply` leaves a map whose changes have not begun.
         if program.random.isTrue(perMille: 500) { try program.sleep(milliseconds: 300...2_000) }
-        var began: Instant?
-        try insist("the keys of \(shard.name) have not moved (\(lastError ?? "no error"))") {
-            guard let leader = simulation.leader(ofShard: source) else { return false }
-            let reply = try ask(leader, ["SPLIT", shard.name])
-            if reply != nil, simulation.leader(ofShard: ordinal) != nil { began = began ?? program.now }
-            return reply == .ok
-        }
-        let isSecond = simulation.cluster.shards[source].source != nil
-        whole.meetings.add(
-            isSecond ? [.split, .secondSplit] : [.split], families: whole.plan.families(in: shard.keys), from: began ?? program.now,
-            to: program.now)
-        simulation.count(isSecond ? "keys moved again" : "keys moved")
-    }
-
-    // MARK: Moves
-
-    private func move(_ ordinal: Int) throws {
-        guard let shard = simulation.group(ordinal, in: map), let former = simulation.group(ordinal, in: whole.plan.maps[whole.epoch - 1])
-        else { return }
-        let (wanted, began) = (map.nodes(of: shard).map(simulation.node), program.now)
-        let leaving = map.nodes(of: former).filter { !map.nodes(of: shard).contains($0) }.map(simulation.node)
+        let leaving = move.map(leavingNodes) ?? []
         // A script may still be running on a former leader when its replica is removed.
         let stalled = program.random.isTrue(perMille: 700) ? leaving.compactMap { $0.life?.host?.front.scriptThread } : []
         for thread in stalled { thread.isStalled = true }
         simulation.after(.milliseconds(3_000)) { for thread in stalled { thread.isStalled = false } }
-        try insist("\(shard.name) has not got its members (\(lastError ?? "no error"))") {
-            for node in wanted where node.life?.shards[ordinal].openServer == nil {
-                _ = try ask(node, ["REPLICA", shard.witnesses.contains(node.id) ? "WITNESS" : "ADD", shard.name])
-            }
-            if haveSettled(wanted, ordinal) { return true }
-            guard let leader = simulation.leader(ofShard: ordinal) else { return false }
-            _ = try ask(leader, ["MEMBERS", shard.name] + wanted.map(\.description.name))
-            return false
+        var lastLine = ""
+        var changes = ShardChanges(to: map) { [simulation] line in
+            lastLine = line
+            simulation.note("decree apply says: \(line)")
         }
-        for node in leaving {
-            try insist("\(node.id) keeps its replica of \(shard.name) (\(lastError ?? "no error"))") {
-                try node.epoch == whole.epoch && ask(node, ["REPLICA", "REMOVE", shard.name]) == .ok
-            }
+        var record = ChangeRecord(whole, splits: splits, move: move)
+        try insist("decree apply does not end (\(lastLine))") {
+            let status = try ClusterStatus.gather(map) { node, _ in try self.status(of: simulation.node(node.id)) }.withMap
+            let isDone = try advance(&changes, status, &record)
+            // It does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
+            return isDone && move.map { ordinal in leaving.allSatisfy { $0.life?.host?.hasReplica(ordinal) == false } } ?? true
         }
         for thread in stalled { thread.isStalled = false }
-        whole.meetings.add([.move], families: whole.plan.families(in: shard.keys), from: began, to: program.now)
-        simulation.count("members changed")
+        record.finish()
     }
 
-    /// Whether each of the nodes knows that exactly they vote, and that no earlier configuration governs an open slot.
-    private func haveSettled(_ nodes: [SimulatedNode], _ ordinal: Int) -> Bool {
-        nodes.allSatisfy { node in
-            guard let report = node.life?.shards[ordinal].openServer?.report else { return false }
-            return report.members.map(\.node) == nodes.map(\.id) && report.members.allSatisfy(\.isVoter) && !report.isConfigurationPending
+    /// Returns true if there was nothing left to do.
+    private func advance(_ changes: inout ShardChanges, _ status: ClusterStatus, _ record: inout ChangeRecord) throws -> Bool {
+        record.note(splitting: changes.keyMoves(status).map(\.shard))
+        var ended: (any Error)?
+        let round = changes.advance(status, at: Int(program.now.nanoseconds / 1_000_000_000)) { name, words, _ in
+            guard ended == nil, let node = map.node(named: name) else { return .failure(QueryError("nothing was sent")) }
+            do {
+                let result = try ask(simulation.node(node.id), words)
+                if case .success = result { record.note(accepted: words) }
+                return result
+            } catch {
+                ended = error
+                return .failure(QueryError("the run has ended"))
+            }
         }
+        if let ended { throw ended }
+        return round == nil
+    }
+
+    private func leavingNodes(_ ordinal: Int) -> [SimulatedNode] {
+        guard let shard = simulation.group(ordinal, in: map), let former = simulation.group(ordinal, in: whole.plan.maps[whole.epoch - 1])
+        else { return [] }
+        return map.nodes(of: former).filter { !map.nodes(of: shard).contains($0) }.map(simulation.node)
+    }
+
+    /// The nodes answer one after the other, so their statuses are of different moments.
+    private func status(of node: SimulatedNode) throws -> Result<StatusDocument, QueryError> {
+        try program.sleep(milliseconds: 0...30)
+        guard let life = node.life, life.canTakeCommands, let host = life.host else { return .failure(QueryError("no answer")) }
+        return .success(host.status)
     }
 }

@@ -2,6 +2,7 @@ import FaultVFS
 import Gateway
 import KeyValue
 import NIOEmbedded
+import Node
 import Paxos
 import Replica
 import Sharding
@@ -38,6 +39,16 @@ final class SimulatedHost {
     private func isPlacedHere(_ ordinal: Int) -> Bool {
         simulation.group(ordinal, in: map).map { map.nodes(of: $0).contains(node.id) } ?? false
     }
+
+    /// The answer to `DECREE STATUS`.
+    var status: StatusDocument {
+        StatusComposer(map).document(of: node.description) { group in
+            StatusComposer.Group(report: life.shards[simulation.ordinal(of: group.id)].openServer?.report)
+        }
+    }
+
+    /// The map's own group comes behind the shards.
+    private func ordinal(ofGroup index: Int) -> Int { simulation.ordinal(of: (map.shards + [map.map])[index].id) }
 
     /// In the order of the map's shards.
     var executors: [any CommandExecutor] { map.shards.map { executor(simulation.ordinal(of: $0.id)) } }
@@ -132,14 +143,14 @@ final class SimulatedHost {
 
 extension SimulatedHost: NodeHost {
     func addReplica(ofShard place: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void) {
-        let ordinal = simulation.ordinal(of: map.shards[place].id)
+        let ordinal = ordinal(ofGroup: place)
         guard !retiring.contains(ordinal) else { return completion(.refused("BUSY the replica is being removed")) }
         if life.shards[ordinal].openServer == nil, open(ordinal) { route(ordinal) }
         completion(.done)
     }
 
     func removeReplica(ofShard place: Int, completion: @escaping (AdministrationReply) -> Void) {
-        let ordinal = simulation.ordinal(of: map.shards[place].id)
+        let ordinal = ordinal(ofGroup: place)
         guard let report = life.shards[ordinal].openServer?.report else { return completion(.done) }
         guard report.isDispensable, retiring.insert(ordinal).inserted else { return completion(.refused("BUSY the replica is needed")) }
         route(ordinal)

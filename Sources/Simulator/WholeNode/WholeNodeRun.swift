@@ -9,6 +9,8 @@ final class WholeNodeRun {
     let plan: ClusterPlan
     let thinkTime: ClosedRange<Int64>
     var meetings: Meetings
+    /// Nil until the run begins.
+    var wallClocks: WallClocks?
     /// The newest epoch that the map's group has.
     var epoch = 0
     var isRestored = false
@@ -40,6 +42,7 @@ final class WholeNodeRun {
     func play() {
         let (options, faults) = (simulation.options, FaultSchedule(simulation))
         simulation.faults = faults
+        wallClocks = WallClocks(simulation.nodes, mayBeSlow: faults.isCalm, &random)
         let drawnLoad = random.span(3_000...7_000, unit: 1_000_000)
         let load = options.omissions.loadMilliseconds.map { TimeSpan.milliseconds(Int64($0)) } ?? drawnLoad
         simulation.observe(

@@ -1,3 +1,4 @@
+import Gateway
 import RESP
 
 /// Clients move amounts between the accounts of one hash, sorted set or family of strings. Some add, and some read and write back, in a
@@ -47,16 +48,32 @@ final class BankWorkload: NodeWorkload {
         }
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
             let pair = accounts.shuffled(using: &program.random)
-            switch program.random.below(6) {
+            switch program.random.below(8) {
             case 0: try transferUnderWatch(pair[0], pair[1], connection)
             case 1, 2: try check(connection.send(Request(space.run.way(program, commandCount: 3), keys: keys, accounts.map(read))), program)
+            case 3, 4: _ = try connection.send(sumInScript())
             default: _ = try connection.send(transferInScript(pair[0], pair[1]))
             }
         }
     }
 
+    private func call(_ words: [String]) -> String {
+        "redis.call(\(words.map { $0.hasPrefix("(") ? $0 : "'\($0)'" }.joined(separator: ", ")))"
+    }
+
+    /// A run that has read two states would be repeated, which hides what it has seen. A reply that is too large is refused at once instead,
+    /// and that error is a violation.
+    private func sumInScript() -> Request {
+        let sum = accounts.map { "(tonumber(\(call(read($0)))) or 0)" }.joined(separator: " + ")
+        let source = """
+            -- sees a state that never existed
+            if \(sum) ~= 0 then return string.rep('.', \(space.run.simulation.limits.gateway.commandBytesMax + 1)) end
+            return 0
+            """
+        return Request(script: source, keys: keys, features: Feature.of(read(accounts[0])))
+    }
+
     private func transferInScript(_ from: String, _ to: String) -> Request {
-        func call(_ words: [String]) -> String { "redis.call(\(words.map { $0.hasPrefix("(") ? $0 : "'\($0)'" }.joined(separator: ", ")))" }
         let source = """
             local from = tonumber(\(call(read(from)))) or 0
             local to = tonumber(\(call(read(to)))) or 0

@@ -5,11 +5,11 @@ import Sharding
 /// Clients renew the TTL of a key, or of fields, in time. What they renew lives on, and no node announces it as expired.
 final class LeaseWorkload: NodeWorkload {
     private let space: Keyspace
-    /// Until when each key certainly lives. A client gives a key up once that time has passed.
+    /// Until when each key lives, if no clock has an error. A client gives a key up once that time has passed.
     private var livesUntil: [String: Instant] = [:]
 
-    /// Right clocks differ by 100 ms, and a new leader may have heard of the group's time late.
-    private static let clockError = TimeSpan.milliseconds(300)
+    /// A new leader may have heard of the group's time late.
+    private static let delay: TimeSpan = .milliseconds(200)
 
     init(_ space: Keyspace) { self.space = space }
 
@@ -20,7 +20,8 @@ final class LeaseWorkload: NodeWorkload {
     }
 
     private func isAlive(_ key: String, _ program: Program) -> Bool {
-        program.now < min(livesUntil[key] ?? .zero, program.simulation.clocksAreRightUntil)
+        let clockError = Self.delay + max(space.run.wallClocks?.spread() ?? .zero, .milliseconds(100))
+        return program.now + clockError < livesUntil[key] ?? .zero && program.now < program.simulation.clocksAreRightUntil
     }
 
     private func hold(_ program: Program, _ connection: ClientConnection) throws {
@@ -36,7 +37,7 @@ final class LeaseWorkload: NodeWorkload {
         var response = try connection.send(Request(space.run.way(program, commandCount: 2), keys: [key], [create, renew]))
         guard response.isDone else { return }
         repeat {
-            if response.isDone { livesUntil[key] = response.sentAt + .milliseconds(lifetime * 97 / 100) - Self.clockError }
+            if response.isDone { livesUntil[key] = response.sentAt + .milliseconds(lifetime * 97 / 100) }
             try program.sleep(.milliseconds(lifetime / 6))
             response = try connection.send(Request(renew, space.run.way(program)))
             guard isAlive(key, program) else { return }

@@ -63,6 +63,8 @@ final class SimulatedNode {
         // A group's time is that of most of its members' clocks. Other members, another group, or one clock that jumps while all restart choose another of
         // them. So those that are right must not differ by much, or keys would expire early.
         stampSkew = (Int64(random.below(4000)) - 2000) / 40
+        // The offset of the monotonic clock would add up to a second. Only whole nodes renew TTLs across splits and restarts, where that shows.
+        if simulation.options.isWholeNode { stampSkew -= clock.total(at: .zero) / 1_000_000 }
         disk.watch { [diskFaults] in diskFaults.fault(for: $0) }
     }
 

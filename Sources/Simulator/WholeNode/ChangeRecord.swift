@@ -1,0 +1,49 @@
+import Paxos
+import Sharding
+
+/// Records when the splits and the move of one map were at work, for the table of features that have met.
+struct ChangeRecord {
+    private unowned let whole: WholeNodeRun
+    private var splits: [ShardDescription]
+    private let move: ShardDescription?
+    /// By the shard's name.
+    private var beganAt: [String: Instant] = [:]
+
+    init(_ whole: WholeNodeRun, splits: [Int], move: Int?) {
+        let map = whole.plan.maps[whole.epoch]
+        self.whole = whole
+        self.splits = splits.compactMap { whole.simulation.group($0, in: map) }
+        self.move = move.flatMap { whole.simulation.group($0, in: map) }
+    }
+
+    private var simulation: Simulation { whole.simulation }
+
+    /// A node has accepted this command of `decree apply`. No key moves before the new shard has a leader.
+    mutating func note(accepted words: [String]) {
+        guard let shard = (splits + [move].compactMap(\.self)).first(where: { words.contains($0.name) }),
+            words[0] == "MEMBERS" || words[0] == "SPLIT", simulation.leader(ofShard: simulation.ordinal(of: shard.id)) != nil
+        else { return }
+        beganAt[shard.name] = beganAt[shard.name] ?? simulation.now
+    }
+
+    /// The splits of all other shards have ended.
+    mutating func note(splitting names: [String]) {
+        for shard in splits where !names.contains(shard.name) {
+            let isSecond = shard.source.map { simulation.cluster.shards[simulation.ordinal(of: $0)].source != nil } ?? false
+            add(isSecond ? [.split, .secondSplit] : [.split], shard)
+            simulation.count(isSecond ? "keys moved again" : "keys moved")
+        }
+        splits.removeAll { !names.contains($0.name) }
+    }
+
+    func finish() {
+        guard let move else { return }
+        add([.move], move)
+        simulation.count("members changed")
+    }
+
+    private func add(_ features: [Feature], _ shard: ShardDescription) {
+        let now = simulation.now
+        whole.meetings.add(features, families: whole.plan.families(in: shard.keys), from: beganAt[shard.name] ?? now, to: now)
+    }
+}

@@ -1,0 +1,23 @@
+import Paxos
+
+/// The wall clocks of whole nodes. One of them may be far behind from the start. The others drift apart as their machines' clocks do.
+struct WallClocks {
+    private let right: [SimulatedNode]
+    private var widestSpread: TimeSpan = .zero
+
+    private static let slownessMilliseconds: Int64 = 3_000
+
+    /// A slow clock is outvoted only while the other members are up, so `mayBeSlow` is for runs without faults.
+    init(_ nodes: [SimulatedNode], mayBeSlow: Bool, _ random: inout SeededRandom) {
+        let slow = mayBeSlow && random.isTrue(perMille: 500) ? random.pick(nodes) : nil
+        slow?.stampSkew -= Self.slownessMilliseconds
+        right = nodes.filter { $0 !== slow }
+    }
+
+    /// The most by which the right clocks have differed. Two groups may take their times from different ones.
+    mutating func spread() -> TimeSpan {
+        let times = right.map { Int64($0.wallClockMicroseconds / 1000) }
+        widestSpread = max(widestSpread, .milliseconds((times.max() ?? 0) - (times.min() ?? 0)))
+        return widestSpread
+    }
+}
