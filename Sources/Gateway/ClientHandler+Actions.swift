@@ -140,8 +140,7 @@ extension ClientHandler {
         guard let interpreter else { return }
         let parts = queued.hasScripts ? [] : queued.requests.map(interpreter.part)
         let writes = parts.contains { if case .command(.mutation, _) = $0 { true } else { false } }
-        // What concerns no keys is done when the answer comes, and may change what later commands do.
-        let isPlain = !parts.contains { if case .other = $0 { true } else { false } }
+        let isPlain = !parts.contains(where: \.isDeferred)
         let kind: ClientFlow.Kind = queued.hasScripts ? .procedure : writes ? .mutation : isPlain ? .query : .alone
         guard let sequence = begin(action, kind, .transaction, client) else { return }
         let watched = client.watched
@@ -155,6 +154,12 @@ extension ClientHandler {
                     keys: (queued.key.map { [$0] } ?? []) + watched.map(\.key), user: client.restrictedName), sequence)
         }
         let commands = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
+        // A split may have come since the commands were queued.
+        if gateway.service.shardCount > 1, commands.contains(where: \.concernsAllKeys) {
+            return completed(sequence, .error(RequestError.allKeysInTransaction.text))
+        }
+        // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
+        if parts.contains(where: \.usesConnection) { isGathering = true }
         let transaction = Transaction(conditions: watched, commands: commands)
         guard !commands.isEmpty || !watched.isEmpty else {
             return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
@@ -166,7 +171,9 @@ extension ClientHandler {
     }
 
     private func completed(_ sequence: Int, _ reply: ServiceReply, of parts: [QueuedTransaction.Part], isQuery: Bool) {
+        let holdsRequests = parts.contains(where: \.usesConnection)
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter else {
+            if holdsRequests { isGathering = false }
             return completed(sequence, reply, isQuery: isQuery)
         }
         var missing: [(place: Int, reply: GatheredReply)] = []
@@ -175,10 +182,12 @@ extension ClientHandler {
             switch parts[place] {
             case .command(_, let form): .outcome(form)
             case .reply(let reply): .known(reply)
+            case .publication(let publication): .known(.integer(Int64(gateway.publish(publication))))
             case .other(let request): .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((place, $0)) } })
             }
         }
         func finish(_ replies: [TransactionReply]) {
+            if holdsRequests { isGathering = false }
             flow.completed()
             fill(sequence, .transaction(outcomes, replies), reply.byteCount, isQuery: isQuery)
         }

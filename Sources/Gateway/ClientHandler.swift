@@ -40,7 +40,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// The command that waits for its turn.
     var blocked: BlockedCommand?
     var waiting = WaitingRequests()
-    /// Other event loops are working on a request. Later ones wait, since they have to see its effects.
+    /// Work on a request goes on elsewhere, and later ones have to see its effects. They are not taken meanwhile.
     var isGathering = false
 
     private var isReading = false
@@ -217,7 +217,10 @@ package final class ClientHandler: ChannelDuplexHandler {
         if input.readableBytes == 0 || flow.isLastTaken { input = ByteBuffer() }
     }
 
-    private var waitForLoops: ClientFlow.Pause? { isGathering ? .outstanding : gateway.loop.all.isAnyBehind ? .turn : nil }
+    /// Nothing is taken behind a blocked command: AUTH would change whose rights it waits with.
+    private var waitForLoops: ClientFlow.Pause? {
+        isGathering || blocked != nil ? .outstanding : gateway.loop.all.isAnyBehind ? .turn : nil
+    }
 
     private var lackOfRoom: ClientFlow.Pause? {
         guard isOutputBehind else { return nil }

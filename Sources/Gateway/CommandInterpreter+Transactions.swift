@@ -1,6 +1,11 @@
 import KeyValue
 import Replica
 
+extension RequestError {
+    static let allKeysInTransaction: RequestError = RequestError(
+        "CROSSSHARD a command for all keys can be part of a transaction only in a cluster of one shard")
+}
+
 /// `MULTI` and what follows it.
 extension CommandInterpreter {
     func beginTransaction() throws(RequestError) -> Action {
@@ -97,7 +102,8 @@ extension CommandInterpreter {
         do throws(RequestError) {
             let request = try request(arguments, reference)
             try checkTogether(request.keys)
-            client.transaction?.append(CopiedArguments(request.all, in: client.database), keys: request.keys, isScript: true)
+            client.transaction?.append(
+                CopiedArguments(request.all, in: client.database), sentAs: CopiedArguments(arguments), keys: request.keys, isScript: true)
         } catch {
             guard error == .noScript else { throw error }
             client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
@@ -119,7 +125,7 @@ extension CommandInterpreter {
     private func part(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) -> QueuedTransaction.Part {
         if case .subscribe = command.verb { throw RequestError("ERR \(command.name.uppercased()) can't be part of a transaction") }
         switch try gateway.parser.parse(command, arguments) {
-        case nil: return .other(CopiedArguments(arguments))
+        case nil: return keylessPart(command, arguments)
         case .reply(.error(let text)): throw RequestError(text)
         case .reply(let reply): return .reply(reply)
         case .mutation(let mutation, let form): return .command(.mutation(mutation), form)
@@ -135,11 +141,22 @@ extension CommandInterpreter {
         }
     }
 
+    /// Applications pipeline transactions with these commands, so they must not hold up later requests as the others do.
+    private func keylessPart(_ command: CommandSpecification, _ arguments: Arguments) -> QueuedTransaction.Part {
+        switch command.verb {
+        case .ping where arguments.count == 1 && !client.isSubscriber: return .reply(.simple("PONG"))
+        case .echo: return .reply(.bulk(arguments.copy(1)))
+        case .publish(let isSharded):
+            if case .publish(let publication)? = try? publish(arguments, isSharded: isSharded) { return .publication(publication) }
+        default: break
+        }
+        return .other(CopiedArguments(arguments))
+    }
+
     /// Carries out a command that was queued and does not concern keys. If the reply comes later, `later` gets it, and null keeps its place.
     func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
         switch interpret(arguments) {
         case .reply(let reply), .lastReply(let reply), .acknowledged(let reply): return reply
-        case .publish(let publication): return .integer(Int64(gateway.publish(publication)))
         case .gathered(let gathered, _):
             later(gathered)
             return .null
@@ -149,9 +166,7 @@ extension CommandInterpreter {
 
     /// All commands of a transaction concern one shard.
     private func checkTogether(_ keys: [[UInt8]]) throws(RequestError) {
-        if keys.isEmpty, gateway.service.shardCount > 1 {
-            throw RequestError("CROSSSHARD a command for all keys can be part of a transaction only in a cluster of one shard")
-        }
+        if keys.isEmpty, gateway.service.shardCount > 1 { throw .allKeysInTransaction }
         let failure = gateway.service.refusal(ofTogether: (client.transaction?.key).map { [$0] + keys } ?? keys)
         if let failure { throw RequestError(failure.errorText) }
     }

@@ -6,12 +6,20 @@ struct QueuedTransaction {
     /// A request, as `EXEC` carries it out.
     enum Part {
         case command(Command, OutcomeForm)
-        /// A command that does not concern keys. It is carried out by `EXEC`.
+        /// It is sent once the commands have happened.
+        case publication(Publication)
+        /// Another command that does not concern keys. It is carried out then too, and may depend on the connection's state or change it.
         case other(CopiedArguments)
         case reply(Reply)
+
+        var usesConnection: Bool { if case .other = self { true } else { false } }
+        /// Whether it is carried out when the shard's answer comes.
+        var isDeferred: Bool { if case .publication = self { true } else { usesConnection } }
     }
 
     private(set) var requests: [CopiedArguments] = []
+    /// The same as the client has sent them, which decides on its rights. `EVALSHA` has become `EVAL` in `requests`.
+    private(set) var sentRequests: [CopiedArguments] = []
     /// Then the shard's leader carries the whole transaction out.
     private(set) var hasScripts = false
     private(set) var byteCount = 0
@@ -22,9 +30,12 @@ struct QueuedTransaction {
     /// A command was refused, so `EXEC` carries nothing out.
     var isAborted = false
 
-    mutating func append(_ request: CopiedArguments, keys: [[UInt8]], isScript: Bool = false) {
+    mutating func append(_ request: CopiedArguments, sentAs sent: CopiedArguments? = nil, keys: [[UInt8]], isScript: Bool = false) {
         // An aborted transaction keeps no further request, or its memory would have no limit.
-        if !isAborted { requests.append(request) }
+        if !isAborted {
+            requests.append(request)
+            sentRequests.append(sent ?? request)
+        }
         key = key ?? keys.first
         byteCount += request.byteCount + 16
         if isScript { hasScripts = true }

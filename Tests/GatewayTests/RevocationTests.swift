@@ -24,6 +24,26 @@ import Testing
         admin.channel.embeddedEventLoop.run()
     }
 
+    @Test(arguments: ["AUTH admin x", "RESET"]) func aBlockedCommandWaitsWithTheRightsOfItsUser(next: String) throws {
+        client.service.answersAtOnce = false
+        try client.send("BLPOP secret 0\r\n\(next)\r\n")
+        try give(nil)
+        #expect(!client.isConnected)
+    }
+
+    @Test func aLoadedScriptInATransactionNeedsNoRightToEval() throws {
+        try give("on nopass ~* +@all -eval")
+        let hash = String(decoding: SHA1.hexadecimal(Array("return 7".utf8)), as: UTF8.self)
+        _ = try admin.ask("MULTI")
+        _ = try admin.ask("EVAL", "return 7", "0")
+        for (rules, isAllowed) in [("-eval", true), ("-evalsha", false)] {
+            _ = try client.ask("MULTI")
+            #expect(try client.ask("EVALSHA", hash, "0") == "+QUEUED\r\n")
+            try give("on nopass ~* +@all " + rules)
+            #expect(try client.ask("EXEC").hasPrefix("-EXECABORT") != isAllowed)
+        }
+    }
+
     @Test(arguments: [
         ("SUBSCRIBE pay", "&other +@all", "&p* +subscribe"), ("SUBSCRIBE news pay", "&news +@all", "&news +@all (&pay +subscribe)"),
         ("PSUBSCRIBE pa*", "&p* +@all", "&pa* +@all"), ("SSUBSCRIBE pay", "&other +@all", "&pay +@all"),

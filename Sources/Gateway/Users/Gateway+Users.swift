@@ -67,7 +67,7 @@ extension Gateway {
 
     /// The same for `EXEC`.
     func refusal(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
-        for request in transaction.requests {
+        for request in transaction.sentRequests {
             guard let refusal = refusal(of: request, from: client, in: .transaction) else { continue }
             client.unwatch()
             return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")

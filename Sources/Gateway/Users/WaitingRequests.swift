@@ -12,7 +12,7 @@ extension ClientHandler {
         let lasts =
             switch action {
             case .blocked, .subscription: true
-            default: blocked != nil || gateway.options.pause != nil
+            default: gateway.options.pause != nil
             }
         waiting.next = lasts ? CopiedArguments(arguments) : nil
     }

@@ -8,8 +8,10 @@ struct Request {
         case plain
         case transaction, script, loadedScript, function
         case scriptInTransaction
+        /// It begins with a command that concerns no keys.
+        case transactionWithEcho
 
-        var isScripted: Bool { self != .plain && self != .transaction }
+        var isScripted: Bool { self != .plain && self != .transaction && self != .transactionWithEcho }
     }
 
     let way: Way
@@ -64,7 +66,7 @@ struct Request {
         let own: [Feature] =
             switch way {
             case .plain: []
-            case .transaction: [.transaction]
+            case .transaction, .transactionWithEcho: [.transaction]
             case .script, .loadedScript: [.script]
             case .function: [.function]
             case .scriptInTransaction: [.script, .transaction]
@@ -78,6 +80,7 @@ struct Request {
         return switch way {
         case .plain: commands
         case .transaction: [["MULTI"]] + commands + [["EXEC"]]
+        case .transactionWithEcho: [["MULTI"], ["ECHO", "echo"]] + commands + [["EXEC"]]
         case .script: [["EVAL", Self.callEach] + arguments]
         case .loadedScript: [["EVALSHA", hash] + arguments]
         case .function: [["FCALL", "each"] + arguments]
@@ -99,6 +102,8 @@ struct Request {
         if let error = replies.first(where: { $0.errorText != nil }) { return [error] }
         guard way != .plain, let last = replies.last else { return replies }
         guard case .array(let values) = last else { return nil }
+        // Any other first reply stays, and is one too many.
+        if way == .transactionWithEcho, values.first?.text == "echo" { return Array(values.dropFirst()) }
         guard way == .scriptInTransaction, case .array(let inner)? = values.first else { return values }
         return inner
     }

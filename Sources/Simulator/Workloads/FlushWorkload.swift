@@ -16,11 +16,23 @@ final class FlushWorkload: NodeWorkload {
             let keys = (0..<space.run.plan.familyCount).map { space.key(space.run.newTag("k"), family: $0) }
             let written = zip(keys, try connection.send(keys.map { Request(["SET", $0, "1"]) })).filter(\.1.isDone).map(\.0)
             let flusher = space.connection(program)
-            guard try flusher.send(Request(keyless: ["FLUSHDB"])).isDone, !written.isEmpty else { return }
+            guard try flush(flusher, program), !written.isEmpty else { return }
             flushed += written
             try check(
                 connection.send(Request(["EXISTS"] + written)), "\(written), flushed at \(flusher.node?.description.name ?? "")", program)
         }
+    }
+
+    /// Returns whether it is done. A split may come between `MULTI` and `EXEC`, but only while the cluster has one shard.
+    private func flush(_ connection: ClientConnection, _ program: Program) throws -> Bool {
+        let flush = Request(keyless: ["FLUSHDB"])
+        guard space.run.plan.maps[space.run.epoch].shards.count == 1, program.random.isTrue(perMille: 200) else {
+            return try connection.send(flush).isDone
+        }
+        guard try connection.send([Request(keyless: ["MULTI"]), flush.expecting("CROSSSHARD")]).allSatisfy(\.isDone) else { return false }
+        try program.sleep(milliseconds: 0...4_000)
+        let response = try connection.send(Request(keyless: ["EXEC"]).expecting("CROSSSHARD"), mayConnect: false)
+        return response.value.words == ["OK"]
     }
 
     private func check(_ response: Response, _ keys: String, _ program: Program) throws {
