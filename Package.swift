@@ -129,7 +129,7 @@ let package = Package(
                 "Randomness", "Fuzzing", "Measurements", "Gateway", "Loops", "Replica", "KeyValue", "Paxos", "Sharding", nioCore, nioPosix,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        tests("Node", ["Node", "Hashing", "Sharding", "Paxos"]),
+        tests("Node", ["Node", "Hashing", "KeyValue", "Sharding", "Paxos"]),
         tests("Decree", ["Decree", logging, lifecycle, signals]),
         tests("Bench", ["Randomness", "Bench"]),
         tests("Linearizability", ["Randomness", "Linearizability"]),

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import KeyValue
 import Paxos
 import RESP
 import Sharding
@@ -25,7 +26,8 @@ package struct ClusterBackup {
 
     package func run() throws(ExitFailure) {
         let status = try ClusterStatus.gather(from: access)
-        let shards = status.nodes.lazy.compactMap { $0.status?.shards }.first { !$0.isEmpty } ?? []
+        // A node with an old map lacks the newest shards.
+        let shards = status.nodes.compactMap { $0.status?.shards }.max { $0.count < $1.count } ?? []
         guard !FileManager.default.fileExists(atPath: out) else {
             throw .configuration("\(out) is there already: a backup is never written over anything; name another place")
         }
@@ -50,12 +52,26 @@ package struct ClusterBackup {
         let moved = try status.shardsWithMovedKeys()
         var manifest = BackupManifest(cluster: status.cluster, takenAt: Self.now(), version: Version.text, shards: [])
         for shard in shards { manifest.shards.append(try copy(shard, to: "\(out)/\(shard.name).sqlite", status)) }
-        // Each copy is of another moment.
-        guard try ClusterStatus.gather(from: access).shardsWithMovedKeys() == moved else { throw ClusterStatus.keysAreMoving }
+        // Only leaders report splits, and a shard may have none just now. So the files are asked too.
+        let last = try ClusterStatus.gather(from: access)
+        let hasNewShard = last.nodes.contains { $0.status?.shards.count ?? 0 > shards.count }
+        guard try last.shardsWithMovedKeys().isSubset(of: moved), !hasNewShard, try splits(in: manifest).fitTogether else {
+            throw ClusterStatus.keysAreMoving
+        }
         let file = try OutputFile("\(out)/\(BackupManifest.name)")
         try file.write(Array((JSONText.of(manifest) + "\n").utf8))
         try file.finish()
         say("\(out) is whole: \(manifest.shards.count) shards")
+    }
+
+    private func splits(in manifest: BackupManifest) throws(ExitFailure) -> CopiedSplits {
+        var transfers: [ShardID: KeyTransfers] = [:]
+        for shard in manifest.shards {
+            do throws(StorageError) {
+                transfers[ShardID(name: shard.name)] = try StoredKeys(backup: "\(out)/\(shard.file)").transfers
+            } catch { throw ExitFailure(error) }
+        }
+        return CopiedSplits(transfers)
     }
 
     /// Copies the shard from the node that was named, or else from another one that has a full replica. That node's table must hold everything that
