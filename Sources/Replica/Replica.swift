@@ -28,8 +28,8 @@ final class Replica {
 
     var proposals: Deque<Proposal> = []
     var proposalBytes = 0
-    /// Proposals wait, so that keys that move can be copied faster than they change.
-    var holdsProposals: Bool = false
+    /// They count in `proposalBytes`, and have yet to enter `proposals`.
+    private var throttled: ThrottledWrites = ThrottledWrites()
     /// While a `WriteHold` lasts, only so many of `proposals` may be proposed.
     var admittedCount: Int?
     /// Of the sessions that had something proposed under `orderedBallot`.
@@ -101,7 +101,7 @@ final class Replica {
         return requests
     }
 
-    var proposalCount: Int { proposals.count }
+    var proposalCount: Int { proposals.count + throttled.count }
     var readCount: Int { reads.count }
     var ledgerReadCount: Int { ledgerReads.count }
 
@@ -180,20 +180,26 @@ final class Replica {
         if let progress, sequence <= progress.lastProposed, sequence > progress.lastApplied { return false }
         guard previous == 0 || progress?.lastProposed == previous else { return refuse(.notLeader(nil)) }
         guard !refusesWrites || !SessionCommand.needsRoom(command) else { return refuse(.diskFull) }
-        guard proposals.count < limits.proposalsMax, proposalBytes + command.count <= limits.proposalBytesMax else { return refuse(.busy) }
+        guard proposalCount < limits.proposalsMax, proposalBytes + command.count <= limits.proposalBytesMax else { return refuse(.busy) }
         guard limits.admits(proposal: command, at: status.level) else { return refuse(.busy) }
         var command = command
         // The effects of a procedure have their time already.
         guard isEffects || addTime(to: &command) else { return refuse(.notLeader(nil)) }
-        addAnswerLimit(to: &command, for: origin)
+        addAnswerLimit(to: &command, for: origin, isEffects: isEffects)
         if let known {
             sessions.values[known].lastProposed = sequence
         } else {
             sessions[session] = SessionProgress(lastProposed: sequence)
         }
-        enqueue(Proposal(origin: origin, session: session, sequence: sequence, command: command), isEffects: isEffects)
+        let proposal = Proposal(origin: origin, session: session, sequence: sequence, command: command)
+        proposalBytes += command.count
+        if !throttled.hold(proposal, isEffects: isEffects) { enqueue(proposal, isEffects: isEffects) }
         timing.requestTurn()
         return true
+    }
+
+    func throttle(_ keys: [KeyBounds]) {
+        for write in throttled.use(keys) { enqueue(write.proposal, isEffects: write.isEffects) }
     }
 
     func read(_ query: Query, for reader: Reader) {
@@ -345,7 +351,7 @@ final class Replica {
         guard !proposals.isEmpty else { return }
         if status.leads == nil { return refuseProposals() }
         let isNear = isQuorumNear
-        guard !holdsProposals, !status.hasOpenProposals || !isNear else { return }
+        guard !status.hasOpenProposals || !isNear else { return }
         let count = min(status.proposalRoom, proposals.count, admittedCount ?? .max, isNear ? ProposalPacing.batchMax : .max)
         guard count > 0 else { return }
         var byteRoom = status.proposalByteRoom
@@ -375,6 +381,7 @@ final class Replica {
 
     /// What was queued and never proposed has not happened.
     private func refuseProposals() {
+        throttle([])
         let refused = proposals
         proposals = []
         proposalBytes = 0

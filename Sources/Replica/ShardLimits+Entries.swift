@@ -12,6 +12,11 @@ extension ShardLimits {
         guard !admits(encodedByteCount: 2 * command.byteCount + 64) else { return nil }
         let (byteCount, noun): (Int, String)
         switch command {
+        case .mutation(.changeLibraries(let change)):
+            // A split has to copy it in an entry of this form.
+            let copy = Mutation.transfer(.libraries(attempt: .max, change))
+            let entry = SessionCommand(session: .none, sequence: .max, answeredBelow: .max, previous: .max, mutation: copy, time: .max)
+            (byteCount, noun) = (entry.bytes.count, "write")
         case .mutation(let mutation):
             (byteCount, noun) = (SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes.count, "write")
         case .query(let query): (byteCount, noun) = (query.bytes.count, "read")
@@ -39,10 +44,11 @@ extension ShardLimits {
 
 extension Replica {
     /// Says in the command how large its answer may be. A node with a table gets the answer from there, so no message has to carry it.
-    func addAnswerLimit(to command: inout [UInt8], for origin: NodeID) {
+    /// The effects of a script answer with its reply. Under a lower limit, their commands would do something else than the script has seen.
+    func addAnswerLimit(to command: inout [UInt8], for origin: NodeID, isEffects: Bool) {
         guard status.level >= .third, SessionCommand.needsAnswerLimit(command) else { return }
         let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        let limit = hasTable ? StateMachine.answerBytesMax : limits.remoteAnswerBytesMax
+        let limit = hasTable || isEffects ? StateMachine.answerBytesMax : limits.remoteAnswerBytesMax
         SessionCommand.add(answerBytesMax: UInt32(clamping: limit), to: &command)
     }
 }

@@ -18,7 +18,7 @@ package struct ShardLimits: Hashable, Sendable {
     package var proceduresMax = 1024
     /// Elements of a collection that are read at once while keys move to another shard.
     package var movedElementsMax = 4096
-    /// The bytes of rows that one entry moves. A single larger part goes alone.
+    /// The bytes of rows that one entry moves, unless clients wait for it (`StepSize`).
     package var movedBytesMax: Int = 256 << 10
     /// How long the node's session lives without a command, by the log's stamps. The client keeps an idle session alive after a third of
     /// it.

@@ -272,7 +272,7 @@ package final class ShardServer {
         procedures?.tick()
         turns?.followLeader()
         senders.followLeader(replica.status.leads)
-        replica.holdsProposals = senders.holdsWrites
+        replica.throttle(senders.throttledKeys)
         claim?.follow(replica.status)
         followInterest()
         for (command, completion) in early.ready(replica.status) { execute(command, isLocal: false, completion: completion) }

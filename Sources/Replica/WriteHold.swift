@@ -61,7 +61,6 @@ extension Replica {
 
     /// A procedure's effects pass the writes that are held back, but no command of their own session.
     func enqueue(_ proposal: Proposal, isEffects: Bool) {
-        proposalBytes += proposal.command.count
         guard isEffects, let admitted = admittedCount else { return proposals.append(proposal) }
         let behindOwn = proposals.lastIndex { $0.session == proposal.session }.map { $0 + 1 } ?? 0
         let index = min(max(admitted, behindOwn), proposals.count)

@@ -217,6 +217,73 @@ struct KeySenderTests {
         #expect(move.target.table.rows.count == 30)
     }
 
+    /// The keys have changed before the scan reaches them. Writers add almost nothing, so neither they nor readers have to wait.
+    @Test func hotCollectionsAreCopiedBeforeTheHandOver() throws {
+        let move = try Move()
+        let keys = (0..<20).map { Array("m\($0)".utf8) }
+        for key in keys {
+            try move.source.run(
+                .collection(CollectionCommand(.listPush, [key], numbers: [1, 0], items: Array(repeating: [1], count: 100))))
+        }
+        move.sender.start()
+        let isHandedOver = move.run(steps: 2_000) {
+            move.now = move.now + .milliseconds(100)
+            #expect(!move.sender.holdsWrites)
+            move.sender.changed(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
+            return move.sender.stage == .handingOver
+        }
+        try #require(isHandedOver)
+        for key in keys {
+            let list = try #require(try move.target.table.rows.collection(of: key))
+            #expect(move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000).count == 100)
+        }
+    }
+
+    /// Each step would carry one of these values otherwise.
+    @Test func stepsGrowWhileClientsWait() throws {
+        let move = try Move()
+        let pairs = (0..<100).map { Mutation.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
+        try move.source.run(.setMany(pairs: pairs))
+        move.sender.start()
+        try #require(move.run { move.target.table.rows.count == 100 })
+        move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
+        let before = move.target.table.appliedUpTo
+        try #require(move.run { move.sender.stage == .finished })
+        #expect((5...20).contains(move.target.table.appliedUpTo - before))
+    }
+
+    /// A hold copies 50 elements, and 100 more follow it.
+    @Test func aCappedListThatOutrunsTheCopyIsHandedOverAnyway() throws {
+        let move = try Move()
+        var last: UInt8 = 0
+        func places() throws -> Set<ElementChange> {
+            guard let id = try move.source.table.rows.collection(of: Self.key)?.id else { return [] }
+            let elements = move.source.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: id, limit: 1_000)
+            return Set(elements.map { ElementChange(collection: id, place: $0.place) })
+        }
+        func write() throws {
+            let before = try places()
+            last &+= 1
+            try move.source.run(
+                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [last], count: 100))))
+            try move.source.run(.collection(CollectionCommand(.listTrim, [Self.key], numbers: [-300, -1])))
+            let changes = try places().symmetricDifference(before).sorted { $0.place.lexicographicallyPrecedes($1.place) }
+            move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
+        }
+        try write()
+        move.sender.start()
+        let isFinished = try move.run {
+            move.now = move.now + .milliseconds(100)
+            if move.sender.isHoldOver { move.sender.endHold() }
+            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try write() }
+            return move.sender.stage == .finished
+        }
+        #expect(isFinished)
+        let list = try #require(try move.target.table.rows.collection(of: Self.key))
+        let elements = move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000)
+        #expect(elements.map(\.value) == [last &- 2, last &- 1, last].flatMap { Array(repeating: [$0], count: 100) })
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()

@@ -64,6 +64,15 @@ import Testing
         #expect(shard.ask(set(key, bytes(fitting + 1))) == .failed(.tooLarge(text)))
     }
 
+    @Test func theLargestLibraryCanBeCopiedByASplit() throws {
+        let shard = try makeShard()
+        let changes = (900...1000).reversed().map {
+            LibraryChange.load([FunctionLibrary(name: key, source: bytes($0), functions: [])], .replace)
+        }
+        let largest = try #require(changes.first { shard.ask(.changeLibraries($0)) == .outcome(.done) })
+        #expect(shard.ask(.transfer(.libraries(attempt: 1, largest))) == .outcome(.failed(.transferOutdated)))
+    }
+
     @Test func theLeaderRefusesWhatAnotherNodeDidNotCheck() throws {
         let shard = try makeShard()
         _ = propose(.openSession(timeToLive: .max), sequence: 1, to: shard)

@@ -110,6 +110,12 @@ extension KeyTransfers {
     func hasHandedOver(partOf shard: ShardDescription) -> Bool {
         all.contains { $0.receiver != nil && $0.stage > .copying && shard.keys.contains($0.keys.lower) }
     }
+
+    /// Whether the shard serves these keys and gives none of them away, and no hand-over of others is open.
+    func keepsApart(_ keys: [[UInt8]]) -> Bool {
+        keys.allSatisfy(serves)
+            && all.allSatisfy { $0.receiver == nil || $0.stage != .handingOver && !keys.contains(where: $0.keys.contains) }
+    }
 }
 
 extension ServiceFailure {

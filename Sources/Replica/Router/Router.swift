@@ -203,6 +203,7 @@ package final class Router: CommandService {
     /// A shard leaves out the keys that it has handed over. So for a command on all its keys, this node has to know the shards that have got them.
     private func execute(_ command: Command, at ordinal: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         let executor = shards[ordinal]
+        if case .mutation(.procedure(let procedure)) = command { return run(procedure, at: ordinal, completion: completion) }
         guard command.concernsAllKeys else { return executor.execute(command, isLocal: isLocal, completion: completion) }
         executor.execute(command, isLocal: isLocal) { [shard = cluster.shards[ordinal]] reply in
             if case .outcome(.page(next: 1..., _)) = reply { return completion(reply) }
@@ -211,6 +212,18 @@ package final class Router: CommandService {
             executor.execute(.query(.transfers), isLocal: isLocal) { answer in
                 guard let transfers = answer.transfers else { return completion(hasWritten ? .failed(.partlyApplied) : answer) }
                 completion(transfers.hasHandedOver(partOf: shard) ? .failed(.outdatedMap(shard, hasWritten: hasWritten)) : reply)
+            }
+        }
+    }
+
+    /// A shard refuses a script that uses any key which has moved. Another attempt helps only if the keys that the script names are among them.
+    private func run(_ procedure: Procedure, at ordinal: Int, completion: @escaping (ServiceReply) -> Void) {
+        let (executor, named) = (shards[ordinal], procedure.keys)
+        executor.execute(.mutation(.procedure(procedure)), isLocal: false) { [name = cluster.shards[ordinal].name] reply in
+            guard reply == .keysElsewhere else { return completion(reply) }
+            executor.execute(.query(.transfers), isLocal: false) { answer in
+                guard answer.transfers?.keepsApart(named) == true else { return completion(reply) }
+                completion(.failed(.crossShard("the script runs in the shard of its keys, \(name), and uses a key of another one")))
             }
         }
     }

@@ -7,9 +7,15 @@ struct CopiedCollections {
         let key: [UInt8]
         /// Elements from here on have not been copied yet. Nil once all have been.
         var next: [UInt8]?
+        /// At most so many of the elements that it had at first are left.
+        var firstLeft: Int
+        /// The same with those that have changed ahead of the copy.
+        var left: Int
 
         func hasCopied(_ place: [UInt8]) -> Bool { next.map(place.precedes) ?? true }
     }
+
+    typealias Unfinished = (id: UInt64, key: [UInt8], next: [UInt8])
 
     /// What a changed element means for the copy.
     enum Effect { case none, aheadOfCopy, copiedAgain }
@@ -18,15 +24,22 @@ struct CopiedCollections {
     private var ids: [[UInt8]: UInt64] = [:]
     /// May still name collections that are finished or forgotten.
     private var unfinished: Deque<UInt64> = []
+    /// The same for those whose first elements are through. The copy chases what writers add to them.
+    private var growing: Deque<UInt64> = []
     private var changed: UniqueQueue<ElementChange> = UniqueQueue()
 
     var changedCount: Int { changed.count }
 
+    /// An estimate of the elements that have yet to be copied, or copied again.
+    var backlog: Int { growing.reduce(changed.count) { sum, id in sum + (progress[id].map { $0.next == nil ? 0 : max($0.left, 0) } ?? 0) } }
+
     /// The receiver has the elements of the key's collection below `next`.
-    mutating func add(_ id: UInt64, key: [UInt8], next: [UInt8]) {
+    mutating func add(_ collection: Collection, key: [UInt8], next: [UInt8]) {
+        // Only a list has one element for each that a client sees. The other kinds also have indexes.
+        let (id, count) = (collection.id, Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4))
         // The collection has been renamed.
         if let former = progress[id] { ids[former.key] = nil }
-        progress[id] = Progress(key: key, next: next)
+        progress[id] = Progress(key: key, next: next, firstLeft: count, left: count)
         ids[key] = id
         unfinished.append(id)
     }
@@ -39,20 +52,39 @@ struct CopiedCollections {
         return known == id
     }
 
-    mutating func nextUnfinished() -> (id: UInt64, key: [UInt8], next: [UInt8])? {
+    /// A collection that still has some of its first elements to copy.
+    mutating func nextUnfinished() -> Unfinished? {
         while let id = unfinished.first {
-            if let copied = progress[id], let next = copied.next { return (id, copied.key, next) }
+            if let copied = progress[id], let next = copied.next {
+                guard copied.firstLeft <= 0 else { return (id, copied.key, next) }
+                growing.append(id)
+            }
             unfinished.removeFirst()
         }
         return nil
     }
 
-    /// `next` is nil at the end of the collection.
-    mutating func advance(_ id: UInt64, to next: [UInt8]?) { progress[id]?.next = next }
+    mutating func nextGrowing() -> Unfinished? {
+        while let id = growing.first {
+            if let copied = progress[id], let next = copied.next { return (id, copied.key, next) }
+            growing.removeFirst()
+        }
+        return nil
+    }
+
+    /// So many more elements have been read. `next` is nil at the end of the collection.
+    mutating func advance(_ id: UInt64, by count: Int, to next: [UInt8]?) {
+        progress[id]?.next = next
+        progress[id]?.firstLeft -= count
+        progress[id]?.left -= count
+    }
 
     mutating func note(_ change: ElementChange) -> Effect {
         guard let copied = progress[change.collection] else { return .none }
-        guard copied.hasCopied(change.place) else { return .aheadOfCopy }
+        guard copied.hasCopied(change.place) else {
+            progress[change.collection]?.left += 1
+            return .aheadOfCopy
+        }
         return changed.append(change) ? .copiedAgain : .none
     }
 

@@ -43,8 +43,8 @@ package final class KeySender {
 
     private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
 
-    /// One write of the receiver takes so many bytes, or a single larger part.
-    private let bytesAtOnce: Int
+    private var stepSize: StepSize
+    private var bytesAtOnce: Int { stepSize.byteCount }
     /// A collection with fewer elements is copied whole, and again after each change.
     private static let firstElementsMax: Int = 256
     /// More changed keys do not wait in memory.
@@ -57,7 +57,7 @@ package final class KeySender {
     private static let triesWhileHandingOver = 2
 
     let receiver: ShardDescription
-    private let keys: KeyBounds
+    let keys: KeyBounds
     private let access: Access
     private let timing: any TimingPort
     private let firstElementCount: Int
@@ -79,6 +79,8 @@ package final class KeySender {
     /// Keys that the scan has found.
     private var unread: Deque<[UInt8]> = []
     private var changedKeys: UniqueQueue<[UInt8]> = UniqueQueue()
+    /// So many of the first `changedKeys` had changed before the scan ended. Some of them have never been copied.
+    private var changedDuringScan: Int = 0
     /// Something is left of what was there when the attempt began.
     private var isFirstPass: Bool = true
     /// The last step has read all changed keys. Each of them might have been a large collection.
@@ -99,9 +101,9 @@ package final class KeySender {
     /// A write of a client is held back for `holdMax` at most.
     package init(
         _ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, elementsAtOnce: Int,
-        bytesAtOnce: Int = ShardLimits().movedBytesMax, holdMax: TimeSpan
+        limits: ShardLimits = ShardLimits(), holdMax: TimeSpan
     ) {
-        self.bytesAtOnce = bytesAtOnce
+        stepSize = StepSize(limits, timeMax: holdMax)
         firstElementCount = min(elementsAtOnce, Self.firstElementsMax)
         elementBatch = BatchSize(count: firstElementCount, max: elementsAtOnce)
         throttle = WriteThrottle(holdMax: holdMax)
@@ -114,7 +116,7 @@ package final class KeySender {
     /// Whether the table has to report each change.
     var needsChanges: Bool { isRunning && (stage ?? .copying) < .handedOver }
 
-    /// Whether the leader has to hold its proposals back.
+    /// Whether the leader has to hold writes of the moving keys back.
     package var holdsWrites: Bool { throttle.holdsUntil != nil }
 
     package var deadline: Instant { min(waiting?.until ?? .distantFuture, throttle.holdsUntil ?? .distantFuture) }
@@ -168,7 +170,8 @@ package final class KeySender {
     private func forget() {
         (unread, changedKeys, collections, outbox) = ([], UniqueQueue(), CopiedCollections(), [])
         (isFirstPass, hasReadChangedKeys, isHandedOver) = (true, false, false)
-        scannedUpTo = 0
+        (scannedUpTo, changedDuringScan) = (0, 0)
+        stepSize.reset()
         libraries = nil
         tries = 0
         releaseWrites()
@@ -276,9 +279,11 @@ package final class KeySender {
         if !unread.isEmpty { return readScannedKeys() }
         if let scannedUpTo { return scan(after: scannedUpTo) }
         if let (id, key, next) = collections.nextUnfinished() { return readElements(of: id, key, from: next) }
+        if changedDuringScan > 0 { return readChangedKeys() }
         isFirstPass = false
         // The same keys change again and again. Only their own commands wait from here on.
         if throttle.isInVain { return handOver() }
+        if let (id, key, next) = collections.nextGrowing() { return readElements(of: id, key, from: next) }
         if collections.changedCount > elementBatch.count { return readChangedElements() }
         if changedKeys.count > (hasReadChangedKeys ? keyBatch.count : 0) { return readChangedKeys() }
         // What is left takes one or two more steps.
@@ -299,7 +304,8 @@ package final class KeySender {
 
     private func beginStep() {
         let held = holdsWrites
-        throttle.beginStep(backlog: isFirstPass ? nil : changedKeys.count + collections.changedCount, at: timing.now)
+        let isFirstCopy = isFirstPass || collections.nextUnfinished() != nil
+        throttle.beginStep(backlog: isFirstCopy ? nil : changedKeys.count + collections.backlog, at: timing.now)
         if held != holdsWrites { timing.requestTurn() }
     }
 
@@ -308,6 +314,7 @@ package final class KeySender {
             guard case .page(let next, let found) = outcome else { return beginAgainLater() }
             scannedUpTo = next == 0 ? nil : next
             unread += found.filter { keys.contains($0) && !changedKeys.contains($0) }
+            if next == 0 { changedDuringScan = changedKeys.count }
             goOn()
         }
     }
@@ -350,6 +357,7 @@ package final class KeySender {
     private func readChangedKeys() {
         let names = changedKeys.removeFirst(atMost: keyBatch.count)
         hasReadChangedKeys = changedKeys.isEmpty
+        changedDuringScan = max(changedDuringScan - names.count, 0)
         readRows(names)
     }
 
@@ -391,7 +399,7 @@ package final class KeySender {
                 outbox.append(row)
                 append(elements.map { .init(place: $0.place, value: $0.value) }, of: key)
                 guard elements.count == firstElementCount, let last = elements.last else { continue }
-                collections.add(collection.id, key: key, next: last.place + [0])
+                collections.add(collection, key: key, next: last.place + [0])
                 if !isFirstPass { throttle.added(Int(clamping: collection.count), perStep: elementBatch.count) }
             }
             then()
@@ -402,7 +410,7 @@ package final class KeySender {
         let limit = elementBatch.count
         hasReadChangedKeys = false
         readElements([(id, ElementRange(from: next, to: Self.allPlaces.upper), limit)]) { [self] found in
-            collections.advance(id, to: found[0].count == limit ? found[0].last.map { $0.place + [0] } : nil)
+            collections.advance(id, by: found[0].count, to: found[0].count == limit ? found[0].last.map { $0.place + [0] } : nil)
             append(found[0].map { .init(place: $0.place, value: $0.value) }, of: key)
             elementBatch.adapt(to: found[0].count, of: outboxBytes, bytesAtOnce: bytesAtOnce)
             goOn()
@@ -465,16 +473,19 @@ package final class KeySender {
 
     /// The same rows may be written twice. Nothing else is sent before they are.
     private func send(_ rows: [TransferredRow]) {
-        let current = run
+        let (current, sentAt) = (run, timing.now)
         access.receiver(.mutation(.transfer(.put(attempt: attempt, rows)))) { [weak self] reply in
             guard let self, run == current else { return }
             switch reply {
             case .outcome(.done):
                 tries = 0
+                let clientsWait = holdsWrites || isHandedOver
+                stepSize.sent(rows.reduce(0) { $0 + $1.byteCount }, in: timing.now - sentAt, clientsWait: clientsWait)
                 goOn()
             case .outcome: beginAgainLater()
             case .failed:
                 tries += 1
+                stepSize.reset()
                 releaseWrites()
                 guard tries <= (isHandedOver ? Self.triesWhileHandingOver : Self.triesMax) else { return begin() }
                 waiting = (timing.now + Self.pause, { [weak self] in if let self, run == current { send(rows) } })

@@ -21,7 +21,8 @@ final class KeySenders {
         self.readTransfers = readTransfers
     }
 
-    var holdsWrites: Bool { senders.contains(where: \.holdsWrites) }
+    /// The keys whose writes have to wait.
+    var throttledKeys: [KeyBounds] { senders.filter(\.holdsWrites).map(\.keys) }
 
     var needsChanges: Bool { senders.contains(where: \.needsChanges) }
 

@@ -24,7 +24,7 @@ extension ShardServer {
                     other.execute(command, isLocal: false, completion: completion)
                 }, time: { [unowned self] in replica.groupTime ?? 0 })
             return KeySender(
-                receiver, access, timing, elementsAtOnce: settings.limits.movedElementsMax, bytesAtOnce: settings.limits.movedBytesMax,
+                receiver, access, timing, elementsAtOnce: settings.limits.movedElementsMax, limits: settings.limits,
                 holdMax: settings.cluster.requestTimeout / 4)
         }
         return KeySenders(settings.receivers.map(makeSender), hasKeys: settings.shard.source == nil, timing) { [unowned self] in

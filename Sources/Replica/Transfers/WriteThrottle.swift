@@ -2,7 +2,7 @@ import Paxos
 
 /// Slows a shard's writers down while they change moving keys faster than these are copied. Otherwise the copy would never end.
 ///
-/// It counts in steps of the copy. Writers may add three quarters of a step's work during each step. Beyond that the leader holds its proposals
+/// It counts in steps of the copy. Writers may add three quarters of a step's work during each step. Beyond that the leader holds their writes
 /// back until the copy has caught up.
 struct WriteThrottle {
     private static let share: Double = 0.75
@@ -31,13 +31,13 @@ struct WriteThrottle {
     /// Writers have added `count` rows to the copy's work, of which one step takes `perStep`.
     mutating func added(_ count: Int, perStep: Int) { debt = min(debt + Double(count) / Double(perStep), Self.debtMax) }
 
-    /// `backlog` counts the changed rows that wait; nil during the first pass, which does not work on them.
+    /// `backlog` counts the changed rows that wait; nil while others are copied for the first time.
     mutating func beginStep(backlog: Int?, at now: Instant) {
         if hasHoldRunOut, let backlog {
             vainHoldCount = backlog < leastBacklog ? 0 : vainHoldCount + 1
             leastBacklog = min(leastBacklog, backlog)
+            hasHoldRunOut = false
         }
-        hasHoldRunOut = false
         debt = max(debt - Self.share, 0)
         holdsUntil = debt > Self.burstMax && !isInVain ? holdsUntil ?? now + holdMax : nil
     }

@@ -24,6 +24,7 @@ struct ChangeRecord {
             words[0] == "MEMBERS" || words[0] == "SPLIT", simulation.leader(ofShard: simulation.ordinal(of: shard.id)) != nil
         else { return }
         beganAt[shard.name] = beganAt[shard.name] ?? simulation.now
+        if words[0] == "SPLIT" { whole.movingFamilies.formUnion(whole.plan.families(in: shard.keys)) }
     }
 
     /// The splits of all other shards have ended.
@@ -31,6 +32,7 @@ struct ChangeRecord {
         for shard in splits where !names.contains(shard.name) {
             let isSecond = shard.source.map { simulation.cluster.shards[simulation.ordinal(of: $0)].source != nil } ?? false
             add(isSecond ? [.split, .secondSplit] : [.split], shard)
+            whole.movingFamilies.subtract(whole.plan.families(in: shard.keys))
             simulation.count(isSecond ? "keys moved again" : "keys moved")
         }
         splits.removeAll { !names.contains($0.name) }

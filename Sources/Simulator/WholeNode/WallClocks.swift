@@ -2,6 +2,7 @@ import Paxos
 
 /// The wall clocks of whole nodes. One of them may be far behind from the start. The others drift apart as their machines' clocks do.
 struct WallClocks {
+    let hasSlowOne: Bool
     private let right: [SimulatedNode]
     private var widestSpread: TimeSpan = .zero
 
@@ -11,6 +12,7 @@ struct WallClocks {
     init(_ nodes: [SimulatedNode], mayBeSlow: Bool, _ random: inout SeededRandom) {
         let slow = mayBeSlow && random.isTrue(perMille: 500) ? random.pick(nodes) : nil
         slow?.stampSkew -= Self.slownessMilliseconds
+        hasSlowOne = slow != nil
         right = nodes.filter { $0 !== slow }
     }
 

@@ -14,6 +14,8 @@ final class WholeNodeRun {
     /// The newest epoch that the map's group has.
     var epoch = 0
     var isRestored = false
+    /// The families of keys that a split is copying.
+    var movingFamilies: Set<Int> = []
     /// While this holds, clients begin no request.
     var holdsClients = false
     /// Nil until `Request.loadedScript` is loaded.
@@ -147,7 +149,7 @@ final class WholeNodeRun {
 
     /// A way that can carry so many commands.
     func way(_ program: Program, commandCount: Int = 1) -> Request.Way {
-        var ways: [Request.Way] = [.transaction, .transaction, .script, .script, .scriptInTransaction]
+        var ways: [Request.Way] = [.transaction, .transactionWithEcho, .script, .script, .scriptInTransaction]
         if commandCount == 1 { ways += [.plain, .plain, .plain, .plain, .plain] }
         if scriptHash != nil { ways.append(.loadedScript) }
         if hasLibrary { ways.append(.function) }

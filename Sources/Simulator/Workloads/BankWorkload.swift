@@ -70,7 +70,8 @@ final class BankWorkload: NodeWorkload {
             if \(sum) ~= 0 then return string.rep('.', \(space.run.simulation.limits.gateway.commandBytesMax + 1)) end
             return 0
             """
-        return Request(script: source, keys: keys, features: Feature.of(read(accounts[0])))
+        // Keys that a script names are read together, before it begins.
+        return Request(script: source, keys: [keys[0]], features: Feature.of(read(accounts[0])))
     }
 
     private func transferInScript(_ from: String, _ to: String) -> Request {

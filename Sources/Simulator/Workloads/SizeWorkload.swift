@@ -17,13 +17,14 @@ final class SizeWorkload: NodeWorkload {
 
     func start() {
         space.repeating { [self] program, connection in
-            switch program.random.below(9) {
+            switch program.random.below(10) {
             case 0, 1: try sendKey(program, connection)
             case 2: try sendValue(program, connection)
             case 3, 4: try sendManyCommands(program, connection)
             case 5: try sendLargeCommand(program, connection)
             case 6: try sendDumps(program, connection)
             case 7: try popMuch(program, connection)
+            case 8: try readGroupInScript(program, connection)
             default: try sendLibrary(program, connection)
             }
             try program.sleep(milliseconds: 100...500)
@@ -103,6 +104,19 @@ final class SizeWorkload: NodeWorkload {
         try program.expect(
             pop.value.items.count + length == count,
             "limits: of \(count) elements, a pop gives \(pop.value.items.count) and leaves \(length)")
+    }
+
+    /// A script may read more than a reply to its client's node could carry. Its entry has to deliver just what it has read.
+    private func readGroupInScript(_ program: Program, _ connection: ClientConnection) throws {
+        let (key, value) = (space.key(space.run.newTag("stream")), padded("", to: settings.valueBytesMax))
+        let additions = Array(repeating: Request(["XADD", key, "*", "f", value]), count: commandBytesMax / settings.valueBytesMax + 2)
+        let creation = Request(.plain, keys: [key], [["XGROUP", "CREATE", key, "g", "0", "MKSTREAM"]])
+        guard try connection.send([creation] + additions).allSatisfy(\.isDone) else { return }
+        let source = "return #redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', KEYS[1], '>')[1][2]"
+        guard let seen = try connection.send(Request(script: source, keys: [key], features: [.stream, .sizeLimit])).value.number,
+            let pending = try connection.send(Request(.transaction, keys: [key], [["XPENDING", key, "g"], ["DEL", key]])).value.items.first
+        else { return }
+        try program.expect(pending.number == seen, "limits: a script has read \(seen) entries of \(key), and \(pending.words) are pending")
     }
 
     /// Checks that the request has made all `count` elements or none, and deletes them.

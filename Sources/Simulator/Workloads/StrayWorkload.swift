@@ -16,11 +16,15 @@ final class StrayWorkload: NodeWorkload {
                 keys.append(key)
             }
             let pair = keys.shuffled(using: &program.random)
-            let stray = Request(.script, keys: [pair[0]], [["GET", pair[1]]]).expecting("CROSSSHARD")
+            let stray = stray(from: pair[0], to: pair[1])
             for (key, response) in zip([pair[1], pair[0]], try connection.send([stray, Request(["GET", pair[0]])])) where response.isDone {
                 try check(response, key, program)
             }
         }
+    }
+
+    private func stray(from named: String, to used: String) -> Request {
+        Request(.script, keys: [named], [["GET", used]]).expecting("CROSSSHARD")
     }
 
     private func check(_ response: Response, _ key: String, _ program: Program) throws {
@@ -30,5 +34,7 @@ final class StrayWorkload: NodeWorkload {
     func audit(_ program: Program, at node: SimulatedNode) throws {
         let connection = space.connection(program, at: node)
         for key in keys { try check(connection.insist(Request(["GET", key])), key, program) }
+        // No error may tell the client to try again for ever.
+        for (named, used) in zip(keys, keys.dropFirst()) { try connection.insist(stray(from: named, to: used)) }
     }
 }

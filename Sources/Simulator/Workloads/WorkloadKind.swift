@@ -35,7 +35,7 @@ struct Keyspace {
 }
 
 enum WorkloadKind: String, CaseIterable {
-    case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes
+    case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
@@ -43,7 +43,8 @@ enum WorkloadKind: String, CaseIterable {
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [any NodeWorkload] {
         let weighted: [WorkloadKind] = [.appends, .jobs, .jobs] + allCases.filter { $0 != .values && $0 != .sizes }
-        let kinds = [.values, .appends] + (run.plan.hasSmallSizes ? [.sizes] : []) + weighted.shuffled(using: &random).prefix(4)
+        let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
+        let kinds = [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
         let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
@@ -68,6 +69,7 @@ enum WorkloadKind: String, CaseIterable {
         case .libraries: LibraryWorkload(space)
         case .users: UserWorkload(space)
         case .sizes: SizeWorkload(space)
+        case .feeds: FeedWorkload(space)
         }
     }
 }
