@@ -189,7 +189,7 @@ extension ClientHandler {
         func finish(_ replies: [TransactionReply]) {
             if holdsRequests { isGathering = false }
             flow.completed()
-            fill(sequence, .transaction(outcomes, replies), reply.byteCount, isQuery: isQuery)
+            answered(sequence, .transaction(outcomes, replies), reply.byteCount, isQuery: isQuery)
         }
         guard !missing.isEmpty else { return finish(replies) }
         var (all, missingCount) = (replies, missing.count)
@@ -213,7 +213,7 @@ extension ClientHandler {
             }
             for publication in answer.publications { _ = gateway.publish(publication) }
             flow.completed()
-            fill(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
+            answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
         }
         ring.set(shard: shard, of: sequence)
     }

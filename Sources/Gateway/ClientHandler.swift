@@ -292,8 +292,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// Replies that the client has not taken.
     var replyBytes: Int { output.heldBytes + ring.heldBytes }
 
-    /// Of replies to what is under way.
-    private var expectedBytes: Int { flow.underway * estimate.bytes }
+    /// Of replies to what is under way. Idle workers must not use up the room of other clients, so a blocked command does not count.
+    private var expectedBytes: Int { blocked == nil ? flow.underway * estimate.bytes : 0 }
 
     /// Brings the gateway's sums up to date.
     func countHeld() {
@@ -323,10 +323,14 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     func completed(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) {
         if case .failed(.busy) = reply { flow.completed(isRefused: true) } else { flow.completed() }
-        let byteCount = reply.byteCount
+        answered(sequence, .service(reply), reply.byteCount, isQuery: isQuery)
+    }
+
+    /// The size of a shard's answer says how large the next ones may be.
+    func answered(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
         estimate.observe(byteCount)
         gateway.replyEstimate.observe(byteCount)
-        fill(sequence, .service(reply), byteCount, isQuery: isQuery)
+        fill(sequence, answer, byteCount, isQuery: isQuery)
     }
 
     /// Nothing is lost with a query's reply where there is no room for it; a mutation's must reach the client, or the connection ends.

@@ -1,0 +1,28 @@
+import Gateway
+import NIOCore
+import NIOEmbedded
+import Testing
+
+/// A new node expects replies as large as a value. That must not keep pipelines of small ones short.
+@Suite struct ReplyEstimateTests {
+    @Test func blockedClientsLeaveRoomForAPipeline() throws {
+        let client = try TestClient()
+        client.service.answersAtOnce = false
+        let workers = try (0..<200).map { _ in try TestClient(beside: client) }
+        for worker in workers { try worker.send("BLPOP jobs 0\r\n") }
+        let before = client.service.waitingCount
+        try client.send(String(repeating: "GET a\r\n", count: 50))
+        #expect(client.service.waitingCount - before == 50)
+        withExtendedLifetime(workers) {}
+    }
+
+    @Test func smallRepliesOfTransactionsLetMoreBeUnderWay() throws {
+        let client = try TestClient()
+        let transactions = String(repeating: "MULTI\r\nINCR a\r\nEXEC\r\n", count: 200)
+        try client.send(transactions)
+        _ = try client.received()
+        client.service.answersAtOnce = false
+        try client.send(transactions)
+        #expect(client.service.waitingCount == 200)
+    }
+}
