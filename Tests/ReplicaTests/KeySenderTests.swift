@@ -252,6 +252,27 @@ struct KeySenderTests {
         #expect((5...20).contains(move.target.table.appliedUpTo - before))
     }
 
+    /// The changes alone would take 500 steps.
+    @Test func aQueueWithMoreChangesThanElementsIsCopiedAnew() throws {
+        let move = try Move()
+        func push(_ value: UInt8) throws {
+            try move.source.run(
+                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [value], count: 30))))
+        }
+        try push(1)
+        move.sender.start()
+        try #require(move.run { move.target.table.rows.count == 1 })
+        try push(2)
+        try move.source.run(.collection(CollectionCommand(.listTrim, [Self.key], numbers: [-30, -1])))
+        let id = try #require(try move.source.table.rows.collection(of: Self.key)).id
+        let passed = (0..<5_000).map { ElementChange(collection: id, place: [0, UInt8($0 / 256), UInt8($0 % 256)]) }
+        move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: passed))
+        try #require(move.run(steps: 50) { move.sender.stage == .finished })
+        let list = try #require(try move.target.table.rows.collection(of: Self.key))
+        let elements = move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000)
+        #expect(elements.map(\.value) == Array(repeating: [2], count: 30))
+    }
+
     /// A hold copies 50 elements, and 100 more follow it.
     @Test func aCappedListThatOutrunsTheCopyIsHandedOverAnyway() throws {
         let move = try Move()

@@ -7,6 +7,10 @@ struct CopiedCollections {
         let key: [UInt8]
         /// Elements from here on have not been copied yet. Nil once all have been.
         var next: [UInt8]?
+        /// How many elements it had at most when its copy began.
+        let size: Int
+        /// Its part of `changed`.
+        var changedCount: Int = 0
         /// At most so many of the elements that it had at first are left.
         var firstLeft: Int
         /// The same with those that have changed ahead of the copy.
@@ -39,7 +43,7 @@ struct CopiedCollections {
         let (id, count) = (collection.id, Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4))
         // The collection has been renamed.
         if let former = progress[id] { ids[former.key] = nil }
-        progress[id] = Progress(key: key, next: next, firstLeft: count, left: count)
+        progress[id] = Progress(key: key, next: next, size: count, firstLeft: count, left: count)
         ids[key] = id
         unfinished.append(id)
     }
@@ -85,7 +89,17 @@ struct CopiedCollections {
             progress[change.collection]?.left += 1
             return .aheadOfCopy
         }
-        return changed.append(change) ? .copiedAgain : .none
+        guard changed.append(change) else { return .none }
+        progress[change.collection]?.changedCount += 1
+        return .copiedAgain
+    }
+
+    /// Forgets a collection that has many more changes than elements, as a queue soon has. Returns its key, which has to be copied anew.
+    mutating func dropIfOutdated(_ id: UInt64, slack: Int) -> [UInt8]? {
+        guard let copied = progress[id], copied.changedCount > 2 * copied.size + slack else { return nil }
+        (ids[copied.key], progress[id]) = (nil, nil)
+        changed.removeAll { $0.collection == id }
+        return copied.key
     }
 
     /// Changed elements with the keys of their collections, ascending by collection and place.
@@ -93,6 +107,7 @@ struct CopiedCollections {
         let taken = changed.removeFirst(atMost: limit).sorted {
             $0.collection == $1.collection ? $0.place.precedes($1.place) : $0.collection < $1.collection
         }
+        for change in taken { progress[change.collection]?.changedCount -= 1 }
         return taken.compactMap { change in
             progress[change.collection].flatMap { $0.hasCopied(change.place) ? ($0.key, change) : nil }
         }

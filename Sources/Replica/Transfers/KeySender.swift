@@ -164,6 +164,9 @@ package final class KeySender {
         for change in changes.elements {
             let effect = collections.note(change)
             if effect == .aheadOfCopy || effect == .copiedAgain && isThrottled { throttle.added(1, perStep: elementBatch.count) }
+            if effect == .copiedAgain, let key = collections.dropIfOutdated(change.collection, slack: 4 * elementBatch.max) {
+                _ = changedKeys.append(key)
+            }
         }
     }
 

@@ -17,6 +17,11 @@ struct UniqueQueue<Element: Hashable> {
         return true
     }
 
+    mutating func removeAll(where isRemoved: (Element) -> Bool) {
+        waiting.subtract(order.filter(isRemoved))
+        order.removeAll(where: isRemoved)
+    }
+
     mutating func removeFirst(atMost limit: Int) -> [Element] {
         let taken = Array(order.prefix(limit))
         order.removeFirst(taken.count)

@@ -20,7 +20,7 @@ final class FeedWorkload: NodeWorkload {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
             repeat {
                 let tag = space.run.newTag("")
-                let commands = [["RPUSH", key] + Array(repeating: tag, count: batchCount), ["LTRIM", key, "-\(2 * batchCount)", "-1"]]
+                let commands = [["RPUSH", key] + Array(repeating: tag, count: batchCount), ["LTRIM", key, "-\(batchCount + 1)", "-1"]]
                 guard try connection.send(Request(.transaction, keys: [key], commands)).isDone else { return }
                 isWritten = true
             } while isMoving && program.simulation.isUnderLoad
@@ -33,8 +33,7 @@ final class FeedWorkload: NodeWorkload {
     func audit(_ program: Program, at node: SimulatedNode) throws {
         guard isWritten else { return }
         let tags = try space.connection(program, at: node).insist(Request(["LRANGE", key, "0", "-1"])).value.words
-        let isWhole =
-            [batchCount, 2 * batchCount].contains(tags.count) && tags.indices.allSatisfy { tags[$0] == tags[$0 - $0 % batchCount] }
-        try program.expect(isWhole, "splits: \(key) has \(tags.count) elements, which are not whole batches of \(batchCount)")
+        let isWhole = (batchCount...batchCount + 1).contains(tags.count) && Set(tags.suffix(batchCount)).count == 1
+        try program.expect(isWhole, "splits: \(key) has \(tags.count) elements, which do not end with a batch of \(batchCount)")
     }
 }
