@@ -26,6 +26,9 @@ package struct ClientFlow {
         case end
     }
 
+    /// A leader runs scripts one after the other. More of one client would use up their timeouts in its queue, and those of other clients.
+    private static let proceduresMax: Int = 96
+
     private let outstandingMax: Int
     private let waitingInputBytesMax: Int
 
@@ -81,6 +84,7 @@ package struct ClientFlow {
         if takenCount - takenBefore >= outstandingMax { return .turn }
         if isLastTaken { return .end }
         if hasNext, underway > 0 { return .kind }
+        if kind == .procedure, underway >= Self.proceduresMax { return .outstanding }
         return owedReplies >= outstandingMax ? .outstanding : nil
     }
 

@@ -1,4 +1,3 @@
-internal import DequeModule
 internal import KeyValue
 internal import Paxos
 
@@ -60,13 +59,7 @@ extension Replica {
     private func say(expired keys: [[UInt8]] = []) {
         guard status.leads != nil, let time = clock.time(at: timing.now) else { return }
         expiry.says(time)
-        if keys.isEmpty, let last = proposals.last, last.session == .none, SessionCommand.needsTime(last.command) {
-            // It only has to be said later.
-            var command = last.command
-            SessionCommand.write(time: time, into: &command)
-            proposals[proposals.count - 1] = Proposal(origin: last.origin, session: .none, sequence: 0, command: command)
-            return
-        }
+        if keys.isEmpty, proposals.updateTimeOfLast(to: time) { return }
         for command in limits.removals(of: keys, at: time) { proposeOwn(command: command) }
     }
 
@@ -76,8 +69,7 @@ extension Replica {
     }
 
     private func proposeOwn(command: [UInt8]) {
-        proposals.append(Proposal(origin: group.identity.node, session: .none, sequence: 0, command: command))
-        proposalBytes += command.count
+        proposals.addOwn(Proposal(origin: group.identity.node, session: .none, sequence: 0, command: command))
         timing.requestTurn()
     }
 

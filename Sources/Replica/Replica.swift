@@ -26,12 +26,7 @@ final class Replica {
     private let flush: () -> Void
     let answer: (ReplicaAnswer) -> Void
 
-    var proposals: Deque<Proposal> = []
-    var proposalBytes = 0
-    /// They count in `proposalBytes`, and have yet to enter `proposals`.
-    private var throttled: ThrottledWrites = ThrottledWrites()
-    /// While a `WriteHold` lasts, only so many of `proposals` may be proposed.
-    var admittedCount: Int?
+    var proposals: ProposalQueue = ProposalQueue()
     /// Of the sessions that had something proposed under `orderedBallot`.
     private var sessions: [SessionID: SessionProgress] = [:]
     private var orderedBallot: Ballot?
@@ -101,7 +96,6 @@ final class Replica {
         return requests
     }
 
-    var proposalCount: Int { proposals.count + throttled.count }
     var readCount: Int { reads.count }
     var ledgerReadCount: Int { ledgerReads.count }
 
@@ -180,7 +174,9 @@ final class Replica {
         if let progress, sequence <= progress.lastProposed, sequence > progress.lastApplied { return false }
         guard previous == 0 || progress?.lastProposed == previous else { return refuse(.notLeader(nil)) }
         guard !refusesWrites || !SessionCommand.needsRoom(command) else { return refuse(.diskFull) }
-        guard proposalCount < limits.proposalsMax, proposalBytes + command.count <= limits.proposalBytesMax else { return refuse(.busy) }
+        guard proposals.count < limits.proposalsMax, proposals.byteCount + command.count <= limits.proposalBytesMax else {
+            return refuse(.busy)
+        }
         guard limits.admits(proposal: command, at: status.level) else { return refuse(.busy) }
         var command = command
         // The effects of a procedure have their time already.
@@ -191,15 +187,9 @@ final class Replica {
         } else {
             sessions[session] = SessionProgress(lastProposed: sequence)
         }
-        let proposal = Proposal(origin: origin, session: session, sequence: sequence, command: command)
-        proposalBytes += command.count
-        if !throttled.hold(proposal, isEffects: isEffects) { enqueue(proposal, isEffects: isEffects) }
+        proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command), isEffects: isEffects)
         timing.requestTurn()
         return true
-    }
-
-    func throttle(_ keys: [KeyBounds]) {
-        for write in throttled.use(keys) { enqueue(write.proposal, isEffects: write.isEffects) }
     }
 
     func read(_ query: Query, for reader: Reader) {
@@ -310,7 +300,7 @@ final class Replica {
     /// False if a message has changed nothing since `earlier` but a deadline, as most heartbeats do. Call it before `takeRequests`: what these ask
     /// for may have deadlines of its own.
     func needsTurn(since earlier: GroupStatus) -> Bool {
-        status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || gathered != nil || !proposals.isEmpty || reads.hasWaiting
+        status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || gathered != nil || proposals.hasWork || reads.hasWaiting
             || reads.hasGathered
     }
 
@@ -348,23 +338,13 @@ final class Replica {
     }
 
     private func proposeGathered() {
-        guard !proposals.isEmpty else { return }
+        guard proposals.hasWork else { return }
         if status.leads == nil { return refuseProposals() }
         let isNear = isQuorumNear
         guard !status.hasOpenProposals || !isNear else { return }
-        let count = min(status.proposalRoom, proposals.count, admittedCount ?? .max, isNear ? ProposalPacing.batchMax : .max)
-        guard count > 0 else { return }
-        var byteRoom = status.proposalByteRoom
-        var commands: [[UInt8]] = []
-        commands.reserveCapacity(count)
-        while commands.count < count, byteRoom > 0 {
-            let proposal = proposals.removeFirst()
-            proposalBytes -= proposal.command.count
-            byteRoom -= proposal.command.count
-            commands.append(proposal.command)
-        }
-        admittedCount? -= commands.count
-        step(.proposed(commands, stamp: timing.stamp))
+        let commands = proposals.take(
+            atMost: min(status.proposalRoom, isNear ? ProposalPacing.batchMax : .max), byteRoom: status.proposalByteRoom)
+        if !commands.isEmpty { step(.proposed(commands, stamp: timing.stamp)) }
     }
 
     private var isQuorumNear: Bool {
@@ -381,11 +361,7 @@ final class Replica {
 
     /// What was queued and never proposed has not happened.
     private func refuseProposals() {
-        throttle([])
-        let refused = proposals
-        proposals = []
-        proposalBytes = 0
-        for proposal in refused {
+        for proposal in proposals.removeAll() {
             answer(.refused(proposal.origin, proposal.session, proposal.sequence, .notLeader(status.leader?.rawValue)))
         }
     }
@@ -415,7 +391,7 @@ final class Replica {
             if case .handsOver = notice { elections.handsOver(at: timing.now) }
             requests.append(.notice(notice))
         }
-        if !proposals.isEmpty || reads.hasWaiting { timing.requestTurn() }
+        if proposals.hasWork || reads.hasWaiting { timing.requestTurn() }
         while let next = reads.nextConfirmed(leads: status.leads, confirmedAt: { group.confirmedAt }) { act(on: next) }
         return output.notices
     }
@@ -437,7 +413,7 @@ final class Replica {
         guard status.leads != nil else {
             return AwaitedCompletions(commits: true, applied: !status.isRolledForward || status.keepsFromTable)
         }
-        let isNext = gathered != nil || !proposals.isEmpty
+        let isNext = gathered != nil || proposals.hasWork
         return AwaitedCompletions(
             commits: isNext || status.choosesWithOwnWrite || handedUpTo < status.chosenUpTo, applied: true)
     }

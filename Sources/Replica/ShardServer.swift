@@ -272,7 +272,7 @@ package final class ShardServer {
         procedures?.tick()
         turns?.followLeader()
         senders.followLeader(replica.status.leads)
-        replica.throttle(senders.throttledKeys)
+        replica.proposals.throttle(senders.throttledKeys)
         claim?.follow(replica.status)
         followInterest()
         for (command, completion) in early.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
@@ -469,7 +469,7 @@ package final class ShardServer {
 
     package var load: ShardLoad {
         ShardLoad(
-            proposals: replica.proposalCount, proposalBytes: replica.proposalBytes, reads: replica.readCount,
+            proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.readCount,
             ledgerReads: replica.ledgerReadCount, writes: clients.writeCount, queries: clients.queryCount, localReads: localReads.count,
             handovers: handingOver.count, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
     }

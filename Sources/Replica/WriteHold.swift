@@ -1,4 +1,3 @@
-internal import DequeModule
 internal import KeyValue
 internal import Paxos
 
@@ -24,10 +23,10 @@ struct WriteHold {
     /// earlier procedures.
     mutating func acquire(areEffectsApplied: Bool, at now: Instant) -> Bool {
         if let drainedAt, now >= drainedAt + Self.slice {
-            if replica.hasHeldProposals { release() } else { beginSlice(at: now) }
+            if replica.proposals.hasHeldProposals { release() } else { beginSlice(at: now) }
         }
-        if replica.admittedCount == nil {
-            replica.admittedCount = replica.proposals.count
+        if !replica.proposals.isHeld {
+            replica.proposals.hold()
             deadline = now + timeMax
         }
         if drainedAt == nil, areEffectsApplied, replica.isDrained { beginSlice(at: now) }
@@ -35,7 +34,7 @@ struct WriteHold {
     }
 
     /// Whether a procedure could run exclusively at once.
-    func lasts(at now: Instant) -> Bool { drainedAt.map { now < $0 + Self.slice || !replica.hasHeldProposals } ?? false }
+    func lasts(at now: Instant) -> Bool { drainedAt.map { now < $0 + Self.slice || !replica.proposals.hasHeldProposals } ?? false }
 
     private mutating func beginSlice(at now: Instant) {
         drainedAt = now
@@ -43,8 +42,8 @@ struct WriteHold {
     }
 
     mutating func release() {
-        guard replica.admittedCount != nil else { return }
-        replica.admittedCount = nil
+        guard replica.proposals.isHeld else { return }
+        replica.proposals.release()
         drainedAt = nil
         deadline = .distantFuture
         replica.timing.requestTurn()
@@ -52,20 +51,9 @@ struct WriteHold {
 }
 
 extension Replica {
-    fileprivate var hasHeldProposals: Bool { admittedCount.map { proposals.count > $0 } ?? false }
-
     /// Whether a read of the table sees every command that is not held back.
     fileprivate var isDrained: Bool {
-        admittedCount == 0 && status.isReadable && !status.hasOpenProposals && status.chosenUpTo <= handedUpTo
-    }
-
-    /// A procedure's effects pass the writes that are held back, but no command of their own session.
-    func enqueue(_ proposal: Proposal, isEffects: Bool) {
-        guard isEffects, let admitted = admittedCount else { return proposals.append(proposal) }
-        let behindOwn = proposals.lastIndex { $0.session == proposal.session }.map { $0 + 1 } ?? 0
-        let index = min(max(admitted, behindOwn), proposals.count)
-        proposals.insert(proposal, at: index)
-        admittedCount = index + 1
+        proposals.isDrained && status.isReadable && !status.hasOpenProposals && status.chosenUpTo <= handedUpTo
     }
 
     /// Reads this replica's table as of the log's time, without a proof of leadership.

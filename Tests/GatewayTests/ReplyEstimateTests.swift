@@ -16,6 +16,14 @@ import Testing
         withExtendedLifetime(workers) {}
     }
 
+    @Test func aLongPipelineOfScriptsGoesToTheLeaderInParts() throws {
+        let client = try TestClient()
+        try client.send(String(repeating: "GET a\r\n", count: 200))
+        client.service.answersAtOnce = false
+        try client.send(String(repeating: "EVAL return 0\r\n", count: 200))
+        #expect(client.service.waitingCount == 96)
+    }
+
     @Test func smallRepliesOfTransactionsLetMoreBeUnderWay() throws {
         let client = try TestClient()
         let transactions = String(repeating: "MULTI\r\nINCR a\r\nEXEC\r\n", count: 200)

@@ -8,7 +8,8 @@ import Testing
     @Test(
         arguments: [
             (nil, nil, true), (.copying, .copying, true), (.finished, .handedOver, true), (.handingOver, .handedOver, true),
-            (nil, .handedOver, false), (.copying, .handedOver, false), (.finished, .copying, false), (.finished, nil, false),
+            (nil, .copying, false), (nil, .handedOver, false), (.copying, .handedOver, false), (.finished, .copying, false),
+            (.finished, nil, false),
         ] as [(KeyTransfer.Stage?, KeyTransfer.Stage?, Bool)])
     func exactlyOneFileServesTheKeys(source: KeyTransfer.Stage?, receiver: KeyTransfer.Stage?, fits: Bool) {
         let (high, keys) = (ShardID(name: "high"), KeyBounds(lower: [109], upper: nil))

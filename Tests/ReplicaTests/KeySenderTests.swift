@@ -252,6 +252,45 @@ struct KeySenderTests {
         #expect((5...20).contains(move.target.table.appliedUpTo - before))
     }
 
+    /// It is replaced during each step, unless writes are held.
+    @Test func aCollectionThatIsReplacedAgainAndAgainIsHandedOver() throws {
+        let move = try Move()
+        var last: UInt8 = 0
+        func replace() throws {
+            last &+= 1
+            try move.source.run(.delete(keys: [Self.key]))
+            try move.source.run(
+                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [last], count: 12))))
+            move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])]))
+        }
+        try replace()
+        move.sender.start()
+        let isFinished = try move.run {
+            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try replace() }
+            return move.sender.stage == .finished
+        }
+        #expect(isFinished)
+        let list = try #require(try move.target.table.rows.collection(of: Self.key))
+        let elements = move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000)
+        #expect(elements.map(\.value) == Array(repeating: [last], count: 12))
+    }
+
+    @Test func severalCollectionsShareAStep() throws {
+        let move = try Move(elementsAtOnce: 4_096)
+        let keys = (0..<64).map { Array("m\($0)".utf8) }
+        for key in keys {
+            try move.source.run(
+                .collection(CollectionCommand(.listPush, [key], numbers: [1, 0], items: Array(repeating: [1], count: 300))))
+        }
+        move.sender.start()
+        try #require(move.run { move.sender.stage == .finished })
+        #expect(move.target.table.appliedUpTo < 40)
+        for key in keys {
+            let list = try #require(try move.target.table.rows.collection(of: key))
+            #expect(move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000).count == 300)
+        }
+    }
+
     /// The changes alone would take 500 steps.
     @Test func aQueueWithMoreChangesThanElementsIsCopiedAnew() throws {
         let move = try Move()
@@ -330,7 +369,7 @@ private final class Move: TimingPort {
     private var pending: [() -> Void] = []
     var now = Instant.zero
 
-    init() throws {
+    init(elementsAtOnce: Int = 10) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
         let access = KeySender.Access(
             write: { [unowned self] mutation, completion in
@@ -341,7 +380,7 @@ private final class Move: TimingPort {
                 guard case .mutation(let mutation) = command else { return }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
             })
-        sender = KeySender(shard, access, self, elementsAtOnce: 10, holdMax: .milliseconds(1_000))
+        sender = KeySender(shard, access, self, elementsAtOnce: elementsAtOnce, holdMax: .milliseconds(1_000))
     }
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }

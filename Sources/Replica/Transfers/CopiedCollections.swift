@@ -19,7 +19,7 @@ struct CopiedCollections {
         func hasCopied(_ place: [UInt8]) -> Bool { next.map(place.precedes) ?? true }
     }
 
-    typealias Unfinished = (id: UInt64, key: [UInt8], next: [UInt8])
+    typealias Unfinished = (id: UInt64, key: [UInt8], next: [UInt8], limit: Int)
 
     /// What a changed element means for the copy.
     enum Effect { case none, aheadOfCopy, copiedAgain }
@@ -37,10 +37,12 @@ struct CopiedCollections {
     /// An estimate of the elements that have yet to be copied, or copied again.
     var backlog: Int { growing.reduce(changed.count) { sum, id in sum + (progress[id].map { $0.next == nil ? 0 : max($0.left, 0) } ?? 0) } }
 
+    /// How many elements a collection has at most. Only a list has one for each that a client sees: the other kinds also have indexes.
+    static func size(of collection: Collection) -> Int { Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4) }
+
     /// The receiver has the elements of the key's collection below `next`.
     mutating func add(_ collection: Collection, key: [UInt8], next: [UInt8]) {
-        // Only a list has one element for each that a client sees. The other kinds also have indexes.
-        let (id, count) = (collection.id, Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4))
+        let (id, count) = (collection.id, Self.size(of: collection))
         // The collection has been renamed.
         if let former = progress[id] { ids[former.key] = nil }
         progress[id] = Progress(key: key, next: next, size: count, firstLeft: count, left: count)
@@ -56,21 +58,34 @@ struct CopiedCollections {
         return known == id
     }
 
-    /// A collection that still has some of its first elements to copy.
-    mutating func nextUnfinished() -> Unfinished? {
+    /// Whether a collection still has some of its first elements to copy.
+    mutating func hasUnfinished() -> Bool {
         while let id = unfinished.first {
-            if let copied = progress[id], let next = copied.next {
-                guard copied.firstLeft <= 0 else { return (id, copied.key, next) }
+            if let copied = progress[id], copied.next != nil {
+                guard copied.firstLeft <= 0 else { return true }
                 growing.append(id)
             }
             unfinished.removeFirst()
         }
-        return nil
+        return false
     }
 
-    mutating func nextGrowing() -> Unfinished? {
+    /// The next of those, with so many elements in all. Small ones share a step, since each step costs a round trip.
+    func nextUnfinished(elementCount: Int) -> [Unfinished] {
+        var (found, ids, room) = ([Unfinished](), Set<UInt64>(), elementCount)
+        for id in unfinished {
+            guard room > 0 else { break }
+            guard let copied = progress[id], let next = copied.next, copied.firstLeft > 0, ids.insert(id).inserted else { continue }
+            let limit = min(room, copied.firstLeft)
+            found.append((id, copied.key, next, limit))
+            room -= limit
+        }
+        return found
+    }
+
+    mutating func nextGrowing(elementCount: Int) -> Unfinished? {
         while let id = growing.first {
-            if let copied = progress[id], let next = copied.next { return (id, copied.key, next) }
+            if let copied = progress[id], let next = copied.next { return (id, copied.key, next, elementCount) }
             growing.removeFirst()
         }
         return nil

@@ -91,8 +91,7 @@ package final class KeySender {
     /// Those that this attempt has given the receiver.
     private var libraries: [FunctionLibrary]?
     private var throttle: WriteThrottle
-    /// What has been read, and the receiver does not have yet.
-    private var outbox: Deque<TransferredRow> = []
+    private var outbox: Outbox = Outbox()
     /// This attempt has handed the keys over: what is copied now is their last state.
     private var isHandedOver = false
     private var time: UInt64 = 0
@@ -171,7 +170,7 @@ package final class KeySender {
     }
 
     private func forget() {
-        (unread, changedKeys, collections, outbox) = ([], UniqueQueue(), CopiedCollections(), [])
+        (unread, changedKeys, collections, outbox) = ([], UniqueQueue(), CopiedCollections(), Outbox())
         (isFirstPass, hasReadChangedKeys, isHandedOver) = (true, false, false)
         (scannedUpTo, changedDuringScan) = (0, 0)
         stepSize.reset()
@@ -276,17 +275,17 @@ package final class KeySender {
 
     /// What has never been copied comes before what has changed since. Otherwise keys that change all the time would keep it waiting for ever.
     private func goOn() {
-        if !outbox.isEmpty { return sendRows() }
+        if !outbox.isEmpty { return send(outbox.take(byteCount: bytesAtOnce)) }
         if !isHandedOver { beginStep() }
         if changedKeys.count > Self.changedKeysMax { return readChangedKeys() }
         if !unread.isEmpty { return readScannedKeys() }
         if let scannedUpTo { return scan(after: scannedUpTo) }
-        if let (id, key, next) = collections.nextUnfinished() { return readElements(of: id, key, from: next) }
+        if collections.hasUnfinished() { return copy(collections.nextUnfinished(elementCount: elementBatch.count)) }
         if changedDuringScan > 0 { return readChangedKeys() }
         isFirstPass = false
         // The same keys change again and again. Only their own commands wait from here on.
         if throttle.isInVain { return handOver() }
-        if let (id, key, next) = collections.nextGrowing() { return readElements(of: id, key, from: next) }
+        if let growing = collections.nextGrowing(elementCount: elementBatch.count) { return copy([growing]) }
         if collections.changedCount > elementBatch.count { return readChangedElements() }
         if changedKeys.count > (hasReadChangedKeys ? keyBatch.count : 0) { return readChangedKeys() }
         // What is left takes one or two more steps.
@@ -307,7 +306,7 @@ package final class KeySender {
 
     private func beginStep() {
         let held = holdsWrites
-        let isFirstCopy = isFirstPass || collections.nextUnfinished() != nil
+        let isFirstCopy = isFirstPass || collections.hasUnfinished()
         throttle.beginStep(backlog: isFirstCopy ? nil : changedKeys.count + collections.backlog, at: timing.now)
         if held != holdsWrites { timing.requestTurn() }
     }
@@ -384,13 +383,11 @@ package final class KeySender {
             }
             copiedCount += names.count
             readCollections(new) { [self] in
-                keyBatch.adapt(to: names.count, of: outboxBytes, bytesAtOnce: bytesAtOnce)
+                keyBatch.adapt(to: names.count, of: outbox.byteCount, bytesAtOnce: bytesAtOnce)
                 goOn()
             }
         }
     }
-
-    private var outboxBytes: Int { outbox.reduce(0) { $0 + $1.byteCount } }
 
     private static let allPlaces = ElementRange(from: [0], to: [255])
 
@@ -398,24 +395,30 @@ package final class KeySender {
     private func readCollections(_ new: [NewCollection], then: @escaping () -> Void) {
         guard !new.isEmpty else { return then() }
         readElements(new.map { ($0.collection.id, Self.allPlaces, firstElementCount) }) { [self] found in
+            var unreadCount = 0
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
-                append(elements.map { .init(place: $0.place, value: $0.value) }, of: key)
+                outbox.append(elements.map { .init(place: $0.place, value: $0.value) }, of: key, partBytesMax: bytesAtOnce)
                 guard elements.count == firstElementCount, let last = elements.last else { continue }
                 collections.add(collection, key: key, next: last.place + [0])
-                if !isFirstPass { throttle.added(Int(clamping: collection.count), perStep: elementBatch.count) }
+                unreadCount += CopiedCollections.size(of: collection)
             }
+            // The step that has found them counts too, and the last one is seldom full. With less, replacing one collection again and again
+            // could keep the copy busy without any debt.
+            if !isFirstPass, unreadCount > 0 { throttle.added(unreadCount + 2 * elementBatch.count, perStep: elementBatch.count) }
             then()
         }
     }
 
-    private func readElements(of id: UInt64, _ key: [UInt8], from next: [UInt8]) {
-        let limit = elementBatch.count
+    private func copy(_ parts: [CopiedCollections.Unfinished]) {
         hasReadChangedKeys = false
-        readElements([(id, ElementRange(from: next, to: Self.allPlaces.upper), limit)]) { [self] found in
-            collections.advance(id, by: found[0].count, to: found[0].count == limit ? found[0].last.map { $0.place + [0] } : nil)
-            append(found[0].map { .init(place: $0.place, value: $0.value) }, of: key)
-            elementBatch.adapt(to: found[0].count, of: outboxBytes, bytesAtOnce: bytesAtOnce)
+        readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: Self.allPlaces.upper), $0.limit) }) { [self] found in
+            for (part, elements) in zip(parts, found) {
+                collections.advance(
+                    part.id, by: elements.count, to: elements.count == part.limit ? elements.last.map { $0.place + [0] } : nil)
+                outbox.append(elements.map { .init(place: $0.place, value: $0.value) }, of: part.key, partBytesMax: bytesAtOnce)
+            }
+            elementBatch.adapt(to: found.reduce(0) { $0 + $1.count }, of: outbox.byteCount, bytesAtOnce: bytesAtOnce)
             goOn()
         }
     }
@@ -425,10 +428,12 @@ package final class KeySender {
         readElements(taken.map { ($1.collection, ElementRange(from: $1.place, to: $1.place + [0]), 1) }) { [self] found in
             var start = 0
             for end in taken.indices where end + 1 == taken.count || taken[end + 1].key != taken[end].key {
-                append((start...end).map { .init(place: taken[$0].change.place, value: found[$0].first?.value) }, of: taken[end].key)
+                outbox.append(
+                    (start...end).map { .init(place: taken[$0].change.place, value: found[$0].first?.value) }, of: taken[end].key,
+                    partBytesMax: bytesAtOnce)
                 start = end + 1
             }
-            elementBatch.adapt(to: taken.count, of: outboxBytes, bytesAtOnce: bytesAtOnce)
+            elementBatch.adapt(to: taken.count, of: outbox.byteCount, bytesAtOnce: bytesAtOnce)
             goOn()
         }
     }
@@ -448,30 +453,6 @@ package final class KeySender {
                     }
                 })
         }
-    }
-
-    private func append(_ changes: [TransferredRow.ChangedElement], of key: [UInt8]) {
-        var (part, partBytes) = ([TransferredRow.ChangedElement](), 0)
-        for change in changes {
-            let byteCount = change.place.count + (change.value?.count ?? 0)
-            if partBytes + byteCount > bytesAtOnce, !part.isEmpty {
-                outbox.append(.elements(key: key, part))
-                (part, partBytes) = ([], 0)
-            }
-            part.append(change)
-            partBytes += byteCount
-        }
-        if !part.isEmpty { outbox.append(.elements(key: key, part)) }
-    }
-
-    private func sendRows() {
-        var rows: [TransferredRow] = []
-        var byteCount = 0
-        while let next = outbox.first, rows.isEmpty || byteCount + next.byteCount <= bytesAtOnce {
-            byteCount += next.byteCount
-            rows.append(outbox.removeFirst())
-        }
-        send(rows)
     }
 
     /// The same rows may be written twice. Nothing else is sent before they are.

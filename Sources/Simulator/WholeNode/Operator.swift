@@ -37,10 +37,10 @@ final class Operator {
     }
 
     /// Tries until `attempt` returns true. Fails if that takes long although there are no faults.
-    func insist(_ problem: @autoclosure () -> String, _ attempt: () throws -> Bool) throws {
+    func insist(_ problem: @autoclosure () -> String, allowing more: TimeSpan = .zero, _ attempt: () throws -> Bool) throws {
         let since = program.now
         while try !attempt() {
-            try program.expect(!whole.isOverdue(since: since), "liveness: all is well, and \(problem())\(simulation.views)")
+            try program.expect(!whole.isOverdue(since: since, allowing: more), "liveness: all is well, and \(problem())\(simulation.views)")
             try program.sleep(.milliseconds(100))
         }
     }
@@ -91,7 +91,7 @@ final class Operator {
             simulation.note("decree apply says: \(line)")
         }
         var record = ChangeRecord(whole, splits: splits, move: move)
-        try insist("decree apply does not end (\(lastLine))") {
+        try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty ? .zero : whole.furtherSplitTime) {
             let status = try ClusterStatus.gather(map) { node, _ in try self.status(of: simulation.node(node.id)) }.withMap
             let isDone = try advance(&changes, status, &record)
             // It does not wait for a node that is away. An operator runs it again, so that the node removes its replica.

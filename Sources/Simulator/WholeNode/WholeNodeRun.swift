@@ -16,6 +16,8 @@ final class WholeNodeRun {
     var isRestored = false
     /// The families of keys that a split is copying.
     var movingFamilies: Set<Int> = []
+    /// How much longer splits may take, because a client writes faster than they copy.
+    var furtherSplitTime: TimeSpan = .zero
     /// While this holds, clients begin no request.
     var holdsClients = false
     /// Nil until `Request.loadedScript` is loaded.
@@ -126,8 +128,8 @@ final class WholeNodeRun {
 
     // MARK: For programs
 
-    func isOverdue(since start: Instant) -> Bool {
-        faultsEndedAt < .distantFuture && simulation.now > max(start, faultsEndedAt) + Self.recoveryTime
+    func isOverdue(since start: Instant, allowing more: TimeSpan = .zero) -> Bool {
+        faultsEndedAt < .distantFuture && simulation.now > max(start, faultsEndedAt) + Self.recoveryTime + more
     }
 
     /// Whether every group has reached the newest feature level. A group that begins later goes there at once.

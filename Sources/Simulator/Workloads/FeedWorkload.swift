@@ -1,26 +1,32 @@
+import Paxos
 import RESP
 import Replica
 
-/// A capped list gets batches as fast as its shard takes them, while a split is pending. The split has to end, and the list to stay whole.
+/// A list is capped or replaced as fast as its shard allows, while a split copies it. The split has to end, and the list to stay whole.
 final class FeedWorkload: NodeWorkload {
     private let space: Keyspace
     private let key: String
-    /// More than a split copies over a long distance while it holds writes back. Only runs with small steps have a feed.
+    private let isReplaced: Bool
+    /// For a capped list, more than a split copies over a long distance while it holds writes back.
     private let batchCount: Int
     private var isWritten: Bool = false
 
-    init(_ space: Keyspace) {
+    init(_ space: Keyspace, variant: Int) {
         self.space = space
         key = space.key("feed")
-        batchCount = 16 * space.run.simulation.limits.shard.movedElementsMax
+        isReplaced = variant.isMultiple(of: 2)
+        batchCount = (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.movedElementsMax
     }
 
     func start() {
-        guard batchCount <= 256 else { return }
+        guard space.run.simulation.limits.shard.movedElementsMax <= 16 else { return }
+        // With such small steps, the first pass, the holds and the last copy take a few hundred round trips for each split.
+        space.run.furtherSplitTime = .milliseconds(40_000)
         space.repeating(needsNewestLevel: true) { [self] program, connection in
             repeat {
                 let tag = space.run.newTag("")
-                let commands = [["RPUSH", key] + Array(repeating: tag, count: batchCount), ["LTRIM", key, "-\(batchCount + 1)", "-1"]]
+                let push = ["RPUSH", key] + Array(repeating: tag, count: batchCount)
+                let commands = isReplaced ? [["DEL", key], push] : [push, ["LTRIM", key, "-\(batchCount + 1)", "-1"]]
                 guard try connection.send(Request(.transaction, keys: [key], commands)).isDone else { return }
                 isWritten = true
             } while isMoving && program.simulation.isUnderLoad

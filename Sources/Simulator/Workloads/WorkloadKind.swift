@@ -69,7 +69,7 @@ enum WorkloadKind: String, CaseIterable {
         case .libraries: LibraryWorkload(space)
         case .users: UserWorkload(space)
         case .sizes: SizeWorkload(space)
-        case .feeds: FeedWorkload(space)
+        case .feeds: FeedWorkload(space, variant: variant)
         }
     }
 }

@@ -1,0 +1,36 @@
+internal import DequeModule
+import KeyValue
+
+/// The rows that a split has read, and that its receiver does not have yet.
+struct Outbox {
+    private var rows: Deque<TransferredRow> = []
+
+    var isEmpty: Bool { rows.isEmpty }
+    var byteCount: Int { rows.reduce(0) { $0 + $1.byteCount } }
+
+    mutating func append(_ row: TransferredRow) { rows.append(row) }
+
+    mutating func append(_ changes: [TransferredRow.ChangedElement], of key: [UInt8], partBytesMax: Int) {
+        var (part, partBytes) = ([TransferredRow.ChangedElement](), 0)
+        for change in changes {
+            let byteCount = change.place.count + (change.value?.count ?? 0)
+            if partBytes + byteCount > partBytesMax, !part.isEmpty {
+                rows.append(.elements(key: key, part))
+                (part, partBytes) = ([], 0)
+            }
+            part.append(change)
+            partBytes += byteCount
+        }
+        if !part.isEmpty { rows.append(.elements(key: key, part)) }
+    }
+
+    /// The first rows with so many bytes, or a single larger one.
+    mutating func take(byteCount: Int) -> [TransferredRow] {
+        var (taken, room) = ([TransferredRow](), byteCount)
+        while let next = rows.first, taken.isEmpty || next.byteCount <= room {
+            room -= next.byteCount
+            taken.append(rows.removeFirst())
+        }
+        return taken
+    }
+}
