@@ -2,6 +2,8 @@
 struct OpenCollection {
     let key: [UInt8]
     var header: Collection
+    /// Of a sorted set: no entry stands before this one. Without it, each removal would pass all earlier ones of its command again.
+    var lowestEntry: [UInt8] = []
     /// The key has no row yet.
     private let isNew: Bool
     private var isChanged = false

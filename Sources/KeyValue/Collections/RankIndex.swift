@@ -42,7 +42,8 @@ struct RankIndex {
     static func insert(_ score: Score, _ member: [UInt8], into open: inout OpenCollection, _ rows: inout some Rows) throws {
         let entry = entry(score, member)
         let (level, height) = (level(of: entry), height(open.header))
-        let first = try firstEntry(of: open.header, rows)
+        let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
+        open.lowestEntry = entry.precedes(first) ? entry : first
         let rank = level > 0 ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
             if boundaryLevel > height {
@@ -70,7 +71,8 @@ struct RankIndex {
     static func remove(_ score: Score, _ member: [UInt8], from open: inout OpenCollection, _ rows: inout some Rows) throws {
         let entry = entry(score, member)
         let level = level(of: entry)
-        let first = try firstEntry(of: open.header, rows)
+        let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
+        open.lowestEntry = first
         for boundaryLevel in stride(from: 1, through: height(open.header), by: 1) {
             guard let before = try boundaryBefore(entry, boundaryLevel, first, open.header, rows) else { continue }
             var count = before.value.orderedNumber() &- 1
@@ -84,9 +86,9 @@ struct RankIndex {
     }
 
     /// No boundary but the beginning stands before it. What was taken from the front of a queue is thus passed over. Empty where there is no boundary.
-    private static func firstEntry(of collection: Collection, _ rows: some ReadableRows) throws -> [UInt8] {
+    private static func firstEntry(of collection: Collection, from lowest: [UInt8] = [], _ rows: some ReadableRows) throws -> [UInt8] {
         guard height(collection) > 0 else { return [] }
-        return try rows.elements(in: places(from: [], to: nil), of: collection, limit: 1).first.map { entry(at: $0.place) } ?? []
+        return try rows.elements(in: places(from: lowest, to: nil), of: collection, limit: 1).first.map { entry(at: $0.place) } ?? []
     }
 
     private static func boundaryBefore(
