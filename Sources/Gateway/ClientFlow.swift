@@ -39,7 +39,7 @@ package struct ClientFlow {
     /// Requests behind this one are not looked at.
     package private(set) var isLastTaken = false
     /// The client sends no more.
-    private var isInputClosed = false
+    package private(set) var isInputClosed = false
     package private(set) var isClosing = false
     /// Everything that the last read brought has been refused. The next read comes in a moment.
     private var isWaiting = false

@@ -211,7 +211,8 @@ package final class ClientHandler: ChannelDuplexHandler {
             guard flow.pause == .input else { break }
             guard let action = next ?? nextAction(interpreter) else { break }
             next = nil
-            perform(action, interpreter.client)
+            // A client that has closed its side may be gone, and would lose the next element that comes.
+            perform(flow.isInputClosed ? action.withoutWaiting : action, interpreter.client)
         } while next == nil
         if next != nil { flow.waitsForOtherKind() }
         if input.readableBytes == 0 || flow.isLastTaken { input = ByteBuffer() }

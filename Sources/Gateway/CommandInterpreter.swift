@@ -55,6 +55,15 @@ enum Action {
         }
     }
 
+    /// A blocking command answers at once, as it does in a transaction.
+    var withoutWaiting: Action {
+        guard case .blocked(let request) = self else { return self }
+        return switch request.command {
+        case .mutation(let mutation): .mutation(mutation, request.form)
+        case .query: .query(.command(request.command), request.form)
+        }
+    }
+
     /// The same, answered from this datacenter's own table if it only reads.
     var locally: Action {
         switch self {

@@ -28,6 +28,8 @@ final class ProcedureQueue {
 
     private var ballot: Ballot?
     private var waiting: Deque<Waiting> = []
+    /// A split holds these back. They join `waiting` together when it lets writes go on, so that none waits for a second hold.
+    private var throttled: [Waiting] = []
     private var running: (id: CommandID, view: ProcedureView)?
     private var unapplied = UnappliedEffects()
     /// Of each session the last procedure that has its outcome. A copy of it that comes late is not run.
@@ -62,6 +64,17 @@ final class ProcedureQueue {
         let new = Waiting(
             origin: origin, id: id, previous: previous, command: command, procedure: procedure,
             isExclusive: contended.includes(procedure.keys, at: now))
+        let writes = replica.proposals.throttled
+        if writes.isActive, writes.concerns(procedure.keys) || throttled.contains(where: { $0.id.session == id.session }) {
+            guard throttled.count < waitingMax else { return refuse(origin, id.session, id.sequence, .busy) }
+            return throttled.append(new)
+        }
+        admit(new)
+        runNext()
+    }
+
+    private func admit(_ new: Waiting) {
+        let id = new.id
         guard ballot != nil else { return refuse(new) }
         // Sent again while it is under way: its outcome is the answer to both.
         guard running?.id != id, !unapplied.contains(id) else { return }
@@ -72,16 +85,20 @@ final class ProcedureQueue {
             waiting[index] = new
             if wasExclusive { waiting[index].isExclusive = true }
         } else {
-            guard waiting.count < waitingMax else { return refuse(origin, id.session, id.sequence, .busy) }
+            guard waiting.count < waitingMax else { return refuse(new.origin, id.session, id.sequence, .busy) }
             waiting.insert(new, at: index)
         }
-        runNext()
     }
 
     /// To be called in each turn.
     func tick() {
         followLeader()
         if now >= hold.deadline { hold.release() }
+        if !throttled.isEmpty, !replica.proposals.throttled.isActive {
+            let released = throttled
+            throttled = []
+            for procedure in released { admit(procedure) }
+        }
         runNext()
     }
 

@@ -5,7 +5,7 @@ internal import KeyValue
 /// an exclusive script all that come after it has asked (`WriteHold`).
 struct ProposalQueue {
     private var queued: Deque<Proposal> = []
-    private var throttled: ThrottledWrites = ThrottledWrites()
+    private(set) var throttled: ThrottledWrites = ThrottledWrites()
     /// While a script's hold lasts, only so many of `queued` may be proposed.
     private var admittedCount: Int?
     private(set) var byteCount: Int = 0
@@ -16,7 +16,7 @@ struct ProposalQueue {
 
     mutating func add(_ proposal: Proposal, isEffects: Bool) {
         byteCount += proposal.command.count
-        if !throttled.hold(proposal, isEffects: isEffects) { enqueue(proposal, isEffects: isEffects) }
+        if isEffects || !throttled.hold(proposal) { enqueue(proposal, isEffects: isEffects) }
     }
 
     /// The leader's own commands say the time, which reads wait for. So no split holds them back.
@@ -69,7 +69,7 @@ struct ProposalQueue {
 
     /// Writes of these keys wait from now on. Without keys, all go on.
     mutating func throttle(_ keys: [KeyBounds]) {
-        for write in throttled.use(keys) { enqueue(write.proposal, isEffects: write.isEffects) }
+        for proposal in throttled.use(keys) { queued.append(proposal) }
     }
 
     var isHeld: Bool { admittedCount != nil }

@@ -269,10 +269,10 @@ package final class ShardServer {
         isAtWork = true
         defer { isAtWork = false }
         clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
-        procedures?.tick()
-        turns?.followLeader()
         senders.followLeader(replica.status.leads)
         replica.proposals.throttle(senders.throttledKeys)
+        procedures?.tick()
+        turns?.followLeader()
         claim?.follow(replica.status)
         followInterest()
         for (command, completion) in early.ready(replica.status) { execute(command, isLocal: false, completion: completion) }

@@ -33,6 +33,20 @@ import Testing
         #expect(try client.received() == "*2\r\n$1\r\nr\r\n$3\r\njob\r\n+PONG\r\n")
     }
 
+    @Test func aCommandThatBeginsAfterAHalfCloseDoesNotWait() throws {
+        let client = try TestClient()
+        client.service.answersAtOnce = false
+        try client.send("RPUSH q job\r\nBLPOP q 0\r\nBLPOP q 0\r\n")
+        client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        var replies = ""
+        for _ in 0..<3 where client.service.waitingCount > 0 {
+            client.service.answer()
+            replies += try client.received()
+        }
+        #expect(replies == ":1\r\n*2\r\n$1\r\nq\r\n$3\r\njob\r\n*-1\r\n")
+        #expect(!client.isConnected)
+    }
+
     @Test func itEndsAfterItsTimeOrWhenAnotherClientSaysSo() throws {
         let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
         client.service.answersAtOnce = false

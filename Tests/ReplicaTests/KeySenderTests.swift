@@ -239,9 +239,11 @@ struct KeySenderTests {
         }
     }
 
-    /// Each step would carry one of these values otherwise.
-    @Test func stepsGrowWhileClientsWait() throws {
+    /// Each step would carry one of these values otherwise. Over a slow link it has to, or heartbeats would wait.
+    @Test(arguments: [(100_000, 5...20), (2_000, 100...105)] as [(Int64, ClosedRange<UInt64>)])
+    func stepsGrowWhileClientsWait(bytesPerMillisecond: Int64, steps: ClosedRange<UInt64>) throws {
         let move = try Move()
+        move.bytesPerMillisecond = bytesPerMillisecond
         let pairs = (0..<100).map { Mutation.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
         try move.source.run(.setMany(pairs: pairs))
         move.sender.start()
@@ -249,7 +251,7 @@ struct KeySenderTests {
         move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
         let before = move.target.table.appliedUpTo
         try #require(move.run { move.sender.stage == .finished })
-        #expect((5...20).contains(move.target.table.appliedUpTo - before))
+        #expect(steps.contains(move.target.table.appliedUpTo - before))
     }
 
     /// It is replaced during each step, unless writes are held.
@@ -368,6 +370,8 @@ private final class Move: TimingPort {
     private(set) var sender: KeySender!
     private var pending: [() -> Void] = []
     var now = Instant.zero
+    /// Of the link to the receiver, which is then 100 ms away.
+    var bytesPerMillisecond: Int64?
 
     init(elementsAtOnce: Int = 10) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
@@ -378,9 +382,11 @@ private final class Move: TimingPort {
             read: { [unowned self] query, completion in pending.append { [unowned self] in completion(reply { try self.read(query) }) } },
             receiver: { [unowned self] command, completion in
                 guard case .mutation(let mutation) = command else { return }
+                if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
             })
-        sender = KeySender(shard, access, self, elementsAtOnce: elementsAtOnce, holdMax: .milliseconds(1_000))
+        sender = KeySender(
+            shard, access, self, elementsAtOnce: elementsAtOnce, holdMax: .milliseconds(1_000), electionTimeout: .milliseconds(300))
     }
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }

@@ -100,9 +100,9 @@ package final class KeySender {
     /// A write of a client is held back for `holdMax` at most.
     package init(
         _ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, elementsAtOnce: Int,
-        limits: ShardLimits = ShardLimits(), holdMax: TimeSpan
+        limits: ShardLimits = ShardLimits(), holdMax: TimeSpan, electionTimeout: TimeSpan
     ) {
-        stepSize = StepSize(limits, timeMax: holdMax)
+        stepSize = StepSize(limits, electionTimeout: electionTimeout)
         firstElementCount = min(elementsAtOnce, Self.firstElementsMax)
         elementBatch = BatchSize(count: firstElementCount, max: elementsAtOnce)
         throttle = WriteThrottle(holdMax: holdMax)
@@ -218,7 +218,12 @@ package final class KeySender {
     private func read(_ query: Query, then: @escaping (Outcome) -> Void) { access.read(query, handle(then)) }
 
     private func tellReceiver(_ mutation: Mutation, then: @escaping (Outcome) -> Void) {
-        access.receiver(.mutation(mutation), handle(then))
+        let sentAt = timing.now
+        let completion = handle { [self] outcome in
+            stepSize.sent(mutation.byteCount, in: timing.now - sentAt, clientsWait: false)
+            then(outcome)
+        }
+        access.receiver(.mutation(mutation), completion)
     }
 
     // MARK: An attempt

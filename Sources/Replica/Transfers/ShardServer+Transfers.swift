@@ -25,7 +25,7 @@ extension ShardServer {
                 }, time: { [unowned self] in replica.groupTime ?? 0 })
             return KeySender(
                 receiver, access, timing, elementsAtOnce: settings.limits.movedElementsMax, limits: settings.limits,
-                holdMax: settings.cluster.requestTimeout / 4)
+                holdMax: settings.cluster.requestTimeout / 4, electionTimeout: replica.group.settings.electionTimeout)
         }
         return KeySenders(settings.receivers.map(makeSender), hasKeys: settings.shard.source == nil, timing) { [unowned self] in
             execute(.query(.transfers), isLocal: false, completion: $0)

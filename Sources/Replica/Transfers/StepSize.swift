@@ -3,24 +3,28 @@ import Paxos
 /// How many bytes one write of a split's receiver takes. A single larger part goes alone.
 ///
 /// Small steps leave room for clients, but each costs a round trip. So steps grow while clients wait for the copy, as far as the link
-/// carries them in time.
+/// carries them in time: heartbeats may have to wait behind them.
 struct StepSize {
     private(set) var byteCount: Int
     private let usual: Int
     private let largest: Int
+    /// How much longer than the quickest write a step may take. The rest is distance, which keeps no heartbeat waiting.
     private let timeMax: TimeSpan
+    private var quickest: TimeSpan?
 
-    init(_ limits: ShardLimits, timeMax: TimeSpan) {
+    init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         usual = limits.movedBytesMax
         byteCount = usual
         largest = max(usual, min(16 * usual, limits.encodedBytesMax / 4))
-        self.timeMax = timeMax
+        timeMax = electionTimeout / 2
     }
 
     mutating func sent(_ count: Int, in time: TimeSpan, clientsWait: Bool) {
-        if time > timeMax {
+        let base = min(quickest ?? time, time)
+        quickest = base
+        if time > base + timeMax {
             byteCount = max(byteCount / 2, usual)
-        } else if clientsWait, time < timeMax / 2, count >= byteCount / 2 {
+        } else if clientsWait, time < base + timeMax / 2, count >= byteCount / 2 {
             byteCount = min(2 * byteCount, largest)
         }
     }

@@ -1,26 +1,27 @@
 internal import KeyValue
 
 /// Writes that wait at the leader, so that moving keys are copied faster than they change. The later writes of their sessions wait behind
-/// them. All others go on.
+/// them. All others go on. A script waits before it runs (`ProcedureQueue`), since its TTLs and IDs are as of that moment.
 struct ThrottledWrites {
-    typealias Write = (proposal: Proposal, isEffects: Bool)
-
     private var ranges: [KeyBounds] = []
     private var sessions: Set<SessionID> = []
-    private var writes: [Write] = []
+    private var writes: [Proposal] = []
 
     var count: Int { writes.count }
+    var isActive: Bool { !ranges.isEmpty }
+
+    func concerns(_ keys: [[UInt8]]) -> Bool { keys.contains { key in ranges.contains { $0.contains(key) } } }
 
     /// Returns false if the write does not have to wait.
-    mutating func hold(_ proposal: Proposal, isEffects: Bool) -> Bool {
-        guard !ranges.isEmpty, sessions.contains(proposal.session) || namesMovingKey(proposal) else { return false }
+    mutating func hold(_ proposal: Proposal) -> Bool {
+        guard isActive, sessions.contains(proposal.session) || namesMovingKey(proposal) else { return false }
         sessions.insert(proposal.session)
-        writes.append((proposal, isEffects))
+        writes.append(proposal)
         return true
     }
 
     /// Writes of these keys wait from now on. Once there are none, it returns those that have waited, in their order.
-    mutating func use(_ next: [KeyBounds]) -> [Write] {
+    mutating func use(_ next: [KeyBounds]) -> [Proposal] {
         ranges = next
         guard next.isEmpty, !writes.isEmpty else { return [] }
         defer { (sessions, writes) = ([], []) }
@@ -28,7 +29,6 @@ struct ThrottledWrites {
     }
 
     private func namesMovingKey(_ proposal: Proposal) -> Bool {
-        guard let command = try? SessionCommand(bytes: proposal.command) else { return false }
-        return Command.mutation(command.mutation).keys.all.contains { key in ranges.contains { $0.contains(key) } }
+        (try? SessionCommand(bytes: proposal.command)).map { concerns(Command.mutation($0.mutation).keys.all) } ?? false
     }
 }

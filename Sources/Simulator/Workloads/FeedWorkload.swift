@@ -27,7 +27,7 @@ final class FeedWorkload: NodeWorkload {
                 let tag = space.run.newTag("")
                 let push = ["RPUSH", key] + Array(repeating: tag, count: batchCount)
                 let commands = isReplaced ? [["DEL", key], push] : [push, ["LTRIM", key, "-\(batchCount + 1)", "-1"]]
-                guard try connection.send(Request(.transaction, keys: [key], commands)).isDone else { return }
+                guard try connection.send(Request(space.run.way(program, commandCount: 2), keys: [key], commands)).isDone else { return }
                 isWritten = true
             } while isMoving && program.simulation.isUnderLoad
             try program.sleep { isMoving || !program.simulation.isUnderLoad }
