@@ -10,7 +10,9 @@ package struct GroupClock {
     private var correctedAt = Instant.zero
     /// The same for the wall clocks of the nodes.
     private var wallLeads: [NodeID: Int64] = [:]
-    /// When a leader without a time stops waiting for the wall clocks of the other voters.
+    /// The nodes whose last readings came with promises. These may have waited for long, with nothing newer behind them.
+    private var promisers: Set<NodeID> = []
+    /// When a leader without a time stops waiting for more and newer readings of wall clocks.
     private var beginsAt: Instant?
 
     /// A correction makes the time run faster or slower by at most this.
@@ -22,7 +24,7 @@ package struct GroupClock {
     private static let firstCorrectionInterval = TimeSpan.milliseconds(10)
     /// Wall clocks that differ by more than this are not all right.
     private static let agreement: TimeSpan = .milliseconds(100)
-    private static let waitForVoters: TimeSpan = .milliseconds(500)
+    private static let waitForClocks: TimeSpan = .milliseconds(500)
 
     package init() {}
 
@@ -49,8 +51,10 @@ package struct GroupClock {
         correctedAt = now
     }
 
-    package mutating func note(wallClock: Stamp, of node: NodeID, at now: Instant) {
-        if wallClock > .zero { wallLeads[node] = Self.lead(of: wallClock, at: now) }
+    package mutating func note(wallClock: Stamp, of node: NodeID, at now: Instant, inPromise: Bool = false) {
+        guard wallClock > .zero else { return }
+        wallLeads[node] = Self.lead(of: wallClock, at: now)
+        if inPromise { promisers.insert(node) } else if !promisers.isEmpty { promisers.remove(node) }
     }
 
     /// The log says that it is at least this time.
@@ -74,10 +78,14 @@ package struct GroupClock {
             let most = sinceLast.nanoseconds / 1000 * Self.correctionPerMille
             self.lead = lead + min(max(reached - lead, -most), most)
         } else {
-            // The slowest clock of a bare quorum may be the wrong one. The group would lag for long, and its keys would lose that much of
-            // their TTLs when they move to a shard that does not lag.
-            if leads.count < electorate.voters.count, leads[0] - reached > Self.agreement.nanoseconds {
-                let deadline = beginsAt ?? now + Self.waitForVoters
+            // The slowest clock of a bare quorum may be wrong, or its reading may have been long on its way. The group would lag for long, and
+            // its keys would lose that much of their TTLs when they move to a shard that does not lag.
+            if leads[0] - reached > Self.agreement.nanoseconds {
+                // Without replies to its heartbeats, a leader could not get anything chosen either.
+                guard electorate.voters.count(where: { wallLeads[$0] != nil && !promisers.contains($0) }) >= electorate.quorum else {
+                    return
+                }
+                let deadline = beginsAt ?? now + Self.waitForClocks
                 beginsAt = deadline
                 guard now >= deadline else { return }
             }

@@ -93,7 +93,10 @@ final class ProcedureQueue {
     /// To be called in each turn.
     func tick() {
         followLeader()
-        if now >= hold.deadline { hold.release() }
+        if now >= hold.deadline {
+            hold.release()
+            running?.view.holdHasEnded()
+        }
         if !throttled.isEmpty, !replica.proposals.throttled.isActive {
             let released = throttled
             throttled = []
@@ -166,6 +169,9 @@ final class ProcedureQueue {
         followLeader()
         running = nil
         switch (view.failure, result) {
+        // A stopped script has no conditions. It may have met effects that will not happen, beside the writes that prevent them.
+        case (nil, let result?) where result.isStopped && view.usesUnapplied && !view.isExclusive && !unapplied.isEmpty:
+            repeatExclusively(procedure)
         case (nil, let result?): propose(procedure, result, result.isStopped ? Premises(time: view.premises.time) : view.premises)
         case (.moved(let keys)?, _): proposeNothing(for: procedure, keys: keys, at: view.premises.time)
         case (.conflict?, _) where !view.isExclusive:

@@ -21,6 +21,8 @@ final class ProcedureView: ProcedureRows {
 
     /// The leader holds other writes back.
     let isExclusive: Bool
+    /// Other writes may come between its reads.
+    private var checksRows: Bool
     let featureLevel: UInt16
     private(set) var premises: Premises
     private(set) var failure: Failure?
@@ -45,6 +47,7 @@ final class ProcedureView: ProcedureRows {
         premises = Premises(time: time)
         self.featureLevel = featureLevel
         self.isExclusive = isExclusive
+        checksRows = !isExclusive
         self.unapplied = unapplied
         self.table = table
     }
@@ -55,6 +58,8 @@ final class ProcedureView: ProcedureRows {
         retry = nil
         abort.take()?()
     }
+
+    func holdHasEnded() { checksRows = true }
 
     func effectsWereApplied() { retry.take()?() }
 
@@ -72,7 +77,7 @@ final class ProcedureView: ProcedureRows {
             retry = { [self] in fetch(keys, completion) }
             return
         }
-        let checked = isExclusive ? [] : found
+        let checked = checksRows ? found : []
         let all = checked.map(\.key) + keys
         let staged: [FoundRow??] = all.map { effects[$0] }
         let stored = zip(all, staged).filter { $0.1 == .none }.map(\.0)

@@ -109,7 +109,7 @@ final class Replica {
         case .heartbeatReply(let message):
             pacing.heard(from: envelope.from.node, after: timing.now - message.sentAt)
             clock.note(wallClock: envelope.clock, of: envelope.from.node, at: timing.now)
-        case .promise: clock.note(wallClock: envelope.clock, of: envelope.from.node, at: timing.now)
+        case .promise: clock.note(wallClock: envelope.clock, of: envelope.from.node, at: timing.now, inPromise: true)
         default: break
         }
         step(.received(envelope))

@@ -36,6 +36,22 @@ private let day: UInt64 = 86_400_000
         #expect(clock.time(at: after(505)) == 10 * day + 500)
     }
 
+    /// The promises have waited for a leader that was paused.
+    @Test func oldReadingsOfAllClocksDoNotMakeTheTimeLag() {
+        var clock = clock([day + 600, day, day], at: after(0))
+        clock.note(wallClock: Stamp(rawValue: day + 650), of: nodes[1], at: after(50))
+        clock.correct(by: all, at: after(50))
+        #expect(clock.time(at: after(50)) == day + 650)
+    }
+
+    @Test func aPromiseAloneDoesNotSetTheTimeBack() {
+        var clock = GroupClock()
+        clock.note(wallClock: Stamp(rawValue: day + 600), of: nodes[0], at: after(0))
+        clock.note(wallClock: Stamp(rawValue: day), of: nodes[1], at: after(0), inPromise: true)
+        for now in [0, 900] as [Int64] { clock.correct(by: all, at: after(now)) }
+        #expect(clock.time(at: after(900)) == nil)
+    }
+
     @Test func aQuorumThatAgreesWaitsForNoOtherClock() {
         #expect(clock([day + 100, nil, day], at: after(5)).time(at: after(7)) == day + 2)
     }

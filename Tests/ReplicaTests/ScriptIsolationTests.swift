@@ -209,6 +209,33 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["late", "script"])
     }
 
+    /// The effects will fail, so the second script may have been stopped by a state that never exists.
+    @Test func aScriptThatWasStoppedOverUnappliedEffectsRunsAgain() throws {
+        let leader = try Leader()
+        leader.sendScript("one", key: "k")
+        leader.sendScript("two", key: "k")
+        leader.find("k")
+        leader.send("plain", set("k", "1"))
+        let one = try #require(leader.current)
+        let effects = Transaction(conditions: [], expected: one.expected, commands: [.mutation(set("k", "lost"))], reply: [1])
+        let row = FoundRow(content: .string(bytes("lost")), expiresAt: nil)
+        one.completion(ProcedureResult(transaction: effects, written: [(bytes("k"), row)], deletesAll: false))
+        let two = try #require(leader.current)
+        two.rows.find([bytes("k")]) { #expect($0 == [row]) }
+        let stopped = Transaction(conditions: [], commands: [], reply: [2])
+        two.completion(ProcedureResult(transaction: stopped, written: [], deletesAll: false, isStopped: true))
+        #expect(leader.shard.server.load.proposals == 1)
+    }
+
+    @Test func aScriptThatOutlastsItsHoldGetsNoRowsOfTwoStates() throws {
+        let leader = try Leader()
+        leader.provokeConflict()
+        leader.find("k")
+        leader.send("both", .setMany(pairs: ["k", "b"].map { Mutation.Pair(key: bytes($0), value: [9]) }))
+        leader.shard.run(for: .milliseconds(2_600))
+        #expect(leader.find("b") == nil)
+    }
+
     /// Otherwise each script that lists keys would take a commit of its own.
     @Test func scriptsBehindAnExclusiveOneShareItsHold() throws {
         let leader = try Leader()
