@@ -54,7 +54,9 @@ final class SimulatedHost {
     var executors: [any CommandExecutor] { map.shards.map { executor(simulation.ordinal(of: $0.id)) } }
 
     private func executor(_ ordinal: Int) -> any CommandExecutor {
-        if let server = life.shards[ordinal].openServer, !retiring.contains(ordinal) { return WeakExecutor(server) }
+        if let server = life.shards[ordinal].openServer, !retiring.contains(ordinal) {
+            return WeakExecutor(server) { [weak shard = life.shards[ordinal]] in shard?.tookCommand() }
+        }
         let remote = remotes[ordinal] ?? RemoteLife(life, settings: life.shards[ordinal].settings)
         remotes[ordinal] = remote
         remote.shard?.onChanges = { [unowned self] in front.gateway?.changed($0) }
@@ -179,10 +181,15 @@ extension SimulatedHost: NodeHost {
 /// Lets a shard end with its process. Its unanswered commands refer to the gateway, and so to the router.
 private final class WeakExecutor: CommandExecutor {
     private weak var target: (any CommandExecutor)?
+    private let onCommand: () -> Void
 
-    init(_ target: (any CommandExecutor)?) { self.target = target }
+    init(_ target: (any CommandExecutor)?, onCommand: @escaping () -> Void = {}) {
+        self.target = target
+        self.onCommand = onCommand
+    }
 
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        onCommand()
         target?.execute(command, isLocal: isLocal, completion: completion)
     }
 

@@ -136,6 +136,9 @@ final class ShardLife {
         if let problem { simulation.fail("\(problem) (\(place))") }
     }
 
+    /// A client's command is a reason for a turn, also where it is refused at once.
+    func tookCommand() { idleTurns = 0 }
+
     func completed(_ event: StorageEvent) {
         idleTurns = 0
         if case .ledgerCommitted = event, let write = commitUnderWay {
