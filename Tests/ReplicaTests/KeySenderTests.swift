@@ -202,6 +202,8 @@ struct KeySenderTests {
     /// To copy the keys takes longer than writes may wait, and the writes that get through change them all again.
     @Test func keysThatAllChangeAfterEachHoldAreHandedOverAnyway() throws {
         let move = try Move()
+        // Steps do not grow on such a link.
+        move.bytesPerMillisecond = 1_000
         let pairs = (0..<30).map { Mutation.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 140_000)) }
         try move.source.run(.setMany(pairs: pairs))
         move.sender.start()
@@ -226,13 +228,14 @@ struct KeySenderTests {
                 .collection(CollectionCommand(.listPush, [key], numbers: [1, 0], items: Array(repeating: [1], count: 100))))
         }
         move.sender.start()
+        var hasHeld = false
         let isHandedOver = move.run(steps: 2_000) {
             move.now = move.now + .milliseconds(100)
-            #expect(!move.sender.holdsWrites)
+            hasHeld = hasHeld || move.sender.holdsWrites
             move.sender.changed(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
             return move.sender.stage == .handingOver
         }
-        try #require(isHandedOver)
+        try #require(isHandedOver && !hasHeld)
         for key in keys {
             let list = try #require(try move.target.table.rows.collection(of: key))
             #expect(move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000).count == 100)
@@ -254,7 +257,7 @@ struct KeySenderTests {
         #expect(steps.contains(move.target.table.appliedUpTo - before))
     }
 
-    /// It is replaced during each step, unless writes are held.
+    /// It is replaced while each step is sent, unless writes are held.
     @Test func aCollectionThatIsReplacedAgainAndAgainIsHandedOver() throws {
         let move = try Move()
         var last: UInt8 = 0
@@ -267,8 +270,11 @@ struct KeySenderTests {
         }
         try replace()
         move.sender.start()
+        var seen: UInt64 = 0
         let isFinished = try move.run {
-            if !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try replace() }
+            let isSent = move.target.table.appliedUpTo > seen
+            seen = move.target.table.appliedUpTo
+            if isSent, !move.sender.holdsWrites, move.source.table.machine.transfers.serves(Self.key) { try replace() }
             return move.sender.stage == .finished
         }
         #expect(isFinished)
@@ -315,12 +321,12 @@ struct KeySenderTests {
     }
 
     /// A hold copies 50 elements, and 100 more follow it.
-    @Test func aCappedListThatOutrunsTheCopyIsHandedOverAnyway() throws {
+    @Test(arguments: [true, false]) func aListThatOutrunsTheCopyIsHandedOverAnyway(isCapped: Bool) throws {
         let move = try Move()
         var last: UInt8 = 0
         func places() throws -> Set<ElementChange> {
             guard let id = try move.source.table.rows.collection(of: Self.key)?.id else { return [] }
-            let elements = move.source.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: id, limit: 1_000)
+            let elements = move.source.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: id, limit: .max)
             return Set(elements.map { ElementChange(collection: id, place: $0.place) })
         }
         func write() throws {
@@ -328,7 +334,7 @@ struct KeySenderTests {
             last &+= 1
             try move.source.run(
                 .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [last], count: 100))))
-            try move.source.run(.collection(CollectionCommand(.listTrim, [Self.key], numbers: [-300, -1])))
+            if isCapped { try move.source.run(.collection(CollectionCommand(.listTrim, [Self.key], numbers: [-300, -1]))) }
             let changes = try places().symmetricDifference(before).sorted { $0.place.lexicographicallyPrecedes($1.place) }
             move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
         }
@@ -342,8 +348,8 @@ struct KeySenderTests {
         }
         #expect(isFinished)
         let list = try #require(try move.target.table.rows.collection(of: Self.key))
-        let elements = move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: 1_000)
-        #expect(elements.map(\.value) == [last &- 2, last &- 1, last].flatMap { Array(repeating: [$0], count: 100) })
+        let elements = move.target.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: list.id, limit: .max)
+        #expect(elements.map(\.value) == ((isCapped ? last - 2 : 1)...last).flatMap { Array(repeating: [$0], count: 100) })
     }
 
     /// It was restored from a backup, for example.
