@@ -5,7 +5,7 @@
 #     systemctl start decree@dc1 decree@dc2 decree@dc3
 #     redis-cli -p 7001 SET greeting hello
 #
-# For a real cluster, write down the addresses of your machines before the first start: nodes can be replaced later, but none can be added. Then, on
+# For a real cluster, write down the addresses of your machines before the first start; `decree apply` adds nodes later. Then, on
 # each machine, with the name of its node:
 #
 #     decree check --config /etc/decree/cluster.yaml --node dc1 --data /var/lib/decree/dc1
