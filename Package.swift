@@ -64,6 +64,7 @@ let package = Package(
         library("Sharding", ["Paxos", "Hashing"]),
         library("Wire", ["Hashing", "Paxos", "KeyValue", "Sharding", nioCore]),
         library("Replica", ["Paxos", "KeyValue", "Sharding", collections]),
+        library("Routing", ["Paxos", "KeyValue", "Sharding", "Replica", collections]),
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         library("SQLite", ["CSQLite"]),
         library("Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
@@ -77,7 +78,8 @@ let package = Package(
         library(
             "Gateway",
             [
-                "CLua", "RESP", "Measurements", "Loops", "Paxos", "Replica", "KeyValue", "Sharding", "Sockets", "Encryption", collections,
+                "CLua", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "KeyValue", "Sharding", "Sockets", "Encryption",
+                collections,
                 crypto,
                 nioCore, nioPosix,
             ]),
@@ -86,7 +88,8 @@ let package = Package(
         library(
             "Node",
             [
-                "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "SQLite", "Storage", "Sockets", "Transport", "Gateway", "Encryption",
+                "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage", "Sockets", "Transport", "Gateway",
+                "Encryption",
                 "Processes", "RESP", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops",
                 nioCore, nioPosix, nioSSL,
                 logging, yams,
@@ -104,7 +107,8 @@ let package = Package(
         library(
             "Simulator",
             [
-                "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Transport", "SQLite", "Storage", "FaultVFS", "Linearizability",
+                "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage", "FaultVFS",
+                "Linearizability",
                 "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node",
                 nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
@@ -118,7 +122,7 @@ let package = Package(
         tests("KeyValue", ["Randomness", "KeyValue"]),
         tests("Sharding", ["Sharding", "Paxos"]),
         tests("Wire", ["Randomness", "Fuzzing", "Wire", "Paxos", "KeyValue", "Sharding", nioCore]),
-        tests("Replica", ["Replica", "Paxos", "KeyValue", "Sharding", "Linearizability", "Simulator"]),
+        tests("Replica", ["Replica", "Routing", "Paxos", "KeyValue", "Sharding", "Linearizability", "Simulator"]),
         tests("Storage", ["Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "KeyValue"]),
         tests("Sockets", ["Sockets", "Sharding", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
         tests("Encryption", ["Randomness", "Encryption", "Sharding", nioCore]),
@@ -126,7 +130,8 @@ let package = Package(
         tests(
             "Gateway",
             [
-                "Randomness", "Fuzzing", "Measurements", "Gateway", "Loops", "Replica", "KeyValue", "Paxos", "Sharding", nioCore, nioPosix,
+                "Randomness", "Fuzzing", "Measurements", "Gateway", "Loops", "Replica", "Routing", "KeyValue", "Paxos", "Sharding", nioCore,
+                nioPosix,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         tests("Node", ["Node", "Hashing", "KeyValue", "Sharding", "Paxos"]),

@@ -1,6 +1,7 @@
 import KeyValue
 import NIOCore
 import Replica
+import Routing
 import Synchronization
 
 /// Carries out what the client has asked for.

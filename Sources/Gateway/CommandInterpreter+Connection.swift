@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 
 /// Commands about the connection itself.
 extension CommandInterpreter {

@@ -1,6 +1,7 @@
 import KeyValue
 import Paxos
 import Replica
+import Routing
 import Sharding
 
 /// Commands about the node, and about the gateway's own table of commands.

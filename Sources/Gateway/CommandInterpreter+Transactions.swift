@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 
 extension RequestError {
     static let allKeysInTransaction: RequestError = RequestError(

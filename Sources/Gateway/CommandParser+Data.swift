@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 import Sharding
 
 /// Commands on keys and values.

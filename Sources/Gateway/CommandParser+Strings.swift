@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 import Sharding
 
 /// Commands on parts of values, and on two keys.

@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 import Sharding
 
 /// Turns requests that concern keys into actions. It knows no client and changes nothing, so any thread may use it.

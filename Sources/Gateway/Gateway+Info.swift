@@ -2,6 +2,7 @@ import KeyValue
 import Loops
 import NIOCore
 import Replica
+import Routing
 import Sharding
 import Synchronization
 

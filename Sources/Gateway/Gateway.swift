@@ -2,7 +2,8 @@ package import KeyValue
 package import Loops
 package import NIOCore
 import Paxos
-package import Replica
+import Replica
+package import Routing
 package import Sharding
 import Synchronization
 

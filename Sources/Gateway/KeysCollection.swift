@@ -1,6 +1,7 @@
 import KeyValue
 import NIOCore
 import Replica
+import Routing
 
 /// Carries out `KEYS`: reads page after page of `SCAN`, up to a limit. Between pages, other clients have their turn.
 final class KeysCollection {

@@ -63,10 +63,3 @@ final class EarlyCommands {
 
     private func refusal(_ level: UInt16) -> ServiceReply { .failed(.below(FeatureLevel(rawValue: level))) }
 }
-
-extension ServiceFailure {
-    /// The group has not reached this level.
-    static func below(_ level: FeatureLevel) -> ServiceFailure {
-        .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")
-    }
-}

@@ -22,7 +22,7 @@ final class Loopback {
     func send(_ message: ServiceMessage, to destination: NodeID) {
         if destination == node {
             queue.append(message)
-            timing.requestTurn()
+            timing.requestIteration()
         } else {
             network.send(message, to: destination, shard: shard)
         }

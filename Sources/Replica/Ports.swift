@@ -38,8 +38,8 @@ package protocol TablePort: AnyObject {
     func read(_ queries: [Query], at time: ReadTime)
     /// Asks for keys that have expired at this time, for the leader to have them deleted; answered by `expiry`. Each key is named once.
     /// From the first such call on, `expiry` also reports a key that expires earlier than was said last.
-    /// The leader begins `anew` under each ballot, since an earlier one may not have had them deleted.
-    func findExpired(at time: UInt64, anew: Bool)
+    /// With `fromStart` the table names earlier keys again. Each new ballot needs that, since the last one may not have deleted them.
+    func findExpired(at time: UInt64, fromStart: Bool)
     /// Whether `applied` has to say which keys the commands have changed.
     func reportChanges(_ isWanted: Bool)
     /// Asks for the hash that the table's rows had at this slot; answered by `rowsHashed`, in the order of the questions.
@@ -210,11 +210,11 @@ package protocol Clocks: AnyObject {
     var stamp: Stamp { get }
 }
 
-/// Time, random numbers and turns, supplied from outside.
+/// Time, random numbers and event loop iterations, supplied from outside.
 package protocol TimingPort: Clocks {
     func random() -> UInt64
-    /// Asks for one `endTurn()` after everything that is ready now has been handed over. Further calls before that change nothing.
-    func requestTurn()
+    /// Asks for one `endIteration()` after everything that is ready now has been handed over. Further calls before that change nothing.
+    func requestIteration()
     /// Asks for one `woke()` at about `instant`. This replaces the previous request.
     func wake(at instant: Instant)
 }

@@ -182,7 +182,7 @@ final class ProcedureQueue {
         }
         runNext()
         // The hold may have a new deadline.
-        replica.timing.requestTurn()
+        replica.timing.requestIteration()
     }
 
     private func repeatExclusively(_ procedure: Waiting) {

@@ -123,9 +123,16 @@ struct ReadQueue {
     }
 }
 
-/// Who asked for a read.
-enum Reader: Hashable {
-    /// This node's own client; `isStaleAllowed`: from this table, with a bound on its age, whoever leads.
-    case local(UInt64, isStaleAllowed: Bool)
-    case remote(NodeID, UInt64)
+/// Identifies a query of a node's `ClientPort`.
+struct QueryID: Hashable {
+    let node: NodeID
+    let token: UInt64
+}
+
+/// The receiver of a read's answer.
+enum Reader {
+    /// The read is linearizable. The node may be this one.
+    case client(QueryID)
+    /// The read comes from this replica's table with bounded staleness, whichever node leads.
+    case local((ServiceReply) -> Void)
 }

@@ -31,7 +31,7 @@ extension Replica {
             clock.correct(by: electorate, at: now)
         }
         guard let time = clock.time(at: now), let asksAt = expiry.asksAt(besideClients: hasClients), asksAt <= time else { return }
-        table.findExpired(at: time, anew: expiry.isAnew)
+        table.findExpired(at: time, fromStart: expiry.isAnew)
         expiry.asks()
     }
 
@@ -52,7 +52,7 @@ extension Replica {
         clock.reaches(report.time, at: timing.now)
         let expired = expiry.heard(report)
         if !expired.isEmpty { say(expired: expired) }
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     /// Proposes an entry that says what time it is, and deletes these keys.
@@ -70,7 +70,7 @@ extension Replica {
 
     private func proposeOwn(command: [UInt8]) {
         proposals.addOwn(Proposal(origin: group.identity.node, session: .none, sequence: 0, command: command))
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     /// Adds the time to a command whose effect depends on it. Returns false if this leader does not know the time yet. Before a command that may
@@ -93,7 +93,7 @@ extension Replica {
     func saidTime(withKeys: Bool) {
         if withKeys { expiry.applied() }
         retryPostponed()
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     func postpone(_ read: ReadQueue.Read) {

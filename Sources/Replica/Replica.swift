@@ -18,7 +18,7 @@ final class Replica {
     private let ledger: any LedgerPort
     let table: any TablePort
     let timing: any TimingPort
-    private let elections: ElectionTurns
+    private let elections: ElectionLimiter
     private let leases: SharedLeases
     /// When the group last had a leader, or this replica began.
     private var ledAt: Instant
@@ -66,7 +66,7 @@ final class Replica {
 
     init(
         group: Group, compactedUpTo: Slot, stalenessMax: TimeSpan, limits: ShardLimits, ledger: any LedgerPort, table: any TablePort,
-        timing: any TimingPort, elections: ElectionTurns, leases: SharedLeases,
+        timing: any TimingPort, elections: ElectionLimiter, leases: SharedLeases,
         send: @escaping (Envelope) -> Void, flush: @escaping () -> Void, answer: @escaping (ReplicaAnswer) -> Void
     ) {
         self.group = group
@@ -188,13 +188,13 @@ final class Replica {
             sessions[session] = SessionProgress(lastProposed: sequence)
         }
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command), isEffects: isEffects)
-        timing.requestTurn()
+        timing.requestIteration()
         return true
     }
 
     func read(_ query: Query, for reader: Reader) {
         guard reads.count < limits.readsMax else { return answer(.readRefused(reader, .busy)) }
-        if case .local(_, isStaleAllowed: true) = reader {
+        if case .local = reader {
             return start(query, ReadQueue.Read(reader: reader, arrivedAt: timing.now, ballot: nil))
         }
         guard let ballot = status.leads, status.isReadable else {
@@ -205,12 +205,12 @@ final class Replica {
         // A follower may have answered for what is chosen and not yet durable, thus not yet applied, here.
         if !reads.hasWaiting, status.chosenUpTo <= handedUpTo { return start(query, read) }
         reads.wait(query, read, for: status.chosenUpTo)
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     func start(_ query: Query, _ read: ReadQueue.Read) {
         // The table reads while the event loop still takes requests, and has its first answers when it is through with them.
-        if reads.start(query, read) { handOverReads() } else { timing.requestTurn() }
+        if reads.start(query, read) { handOverReads() } else { timing.requestIteration() }
     }
 
     func handOverReads() {
@@ -237,7 +237,7 @@ final class Replica {
         case .ledgerCommitted(let receipt):
             isCommitting = false
             step(.persisted(receipt))
-            endTurn()
+            endIteration()
         case .ledgerEntries(let read, let rows):
             catchUpCost.read(rows.entries)
             guard let request = ledgerReads.removeValue(forKey: read.token) else { return }
@@ -304,7 +304,7 @@ final class Replica {
             || reads.hasGathered
     }
 
-    func endTurn() {
+    func endIteration() {
         expireKeys()
         if !isCommitting { proposeGathered() }
         if timing.now >= status.deadline {
@@ -379,7 +379,7 @@ final class Replica {
         knownReadStatus = nil
         if let write = output.write {
             if gathered == nil { gathered = write } else { gathered?.merge(write) }
-            timing.requestTurn()
+            timing.requestIteration()
         }
         for envelope in output.messages { send(withClock(envelope)) }
         if !output.apply.isEmpty { feed.add(output.apply, at: timing.now) }
@@ -391,7 +391,7 @@ final class Replica {
             if case .handsOver = notice { elections.handsOver(at: timing.now) }
             requests.append(.notice(notice))
         }
-        if proposals.hasWork || reads.hasWaiting { timing.requestTurn() }
+        if proposals.hasWork || reads.hasWaiting { timing.requestIteration() }
         while let next = reads.nextConfirmed(leads: status.leads, confirmedAt: { group.confirmedAt }) { act(on: next) }
         return output.notices
     }

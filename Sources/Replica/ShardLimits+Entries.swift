@@ -4,26 +4,7 @@ internal import Paxos
 /// The sizes of what enters a log (docs/protocol.md, "Sizes").
 extension ShardLimits {
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.
-    private func admits(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedBytesMax }
-
-    /// The check of the client's node. Nil if the command is within `encodedBytesMax`.
-    func refusal(of command: Command) -> ServiceFailure? {
-        // The estimate is never far below the byte form, so only large commands are encoded for the check.
-        guard !admits(encodedByteCount: 2 * command.byteCount + 64) else { return nil }
-        let (byteCount, noun): (Int, String)
-        switch command {
-        case .mutation(.changeLibraries(let change)):
-            // A split has to copy it in an entry of this form.
-            let copy = Mutation.transfer(.libraries(attempt: .max, change))
-            let entry = SessionCommand(session: .none, sequence: .max, answeredBelow: .max, previous: .max, mutation: copy, time: .max)
-            (byteCount, noun) = (entry.bytes.count, "write")
-        case .mutation(let mutation):
-            (byteCount, noun) = (SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes.count, "write")
-        case .query(let query): (byteCount, noun) = (query.bytes.count, "read")
-        }
-        guard !admits(encodedByteCount: byteCount) else { return nil }
-        return .tooLarge("an encoded \(noun) of \(byteCount) bytes is over the limit of \(encodedBytesMax): nothing happened, split it")
-    }
+    package func admits(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedBytesMax }
 
     /// The leader's check, which also covers the effects of scripts and the proposals of older nodes. False if a replica could not receive
     /// or read the entry.

@@ -27,5 +27,8 @@ package struct ShardLimits: Hashable, Sendable {
     /// Chosen slots that stay in the log for replicas that fall behind.
     package var logTailSlots = 65_536
 
+    /// The leader answers a blocked client's node after this time, and the node asks again. Otherwise it could not detect a lost request.
+    package static let longPollTime: TimeSpan = .milliseconds(4000)
+
     package init() {}
 }

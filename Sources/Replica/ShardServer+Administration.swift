@@ -24,7 +24,7 @@ extension ShardServer {
         case .trust(let node): trust(node, completion)
         case .giveKeys(let receiver): completion(giveKeys(to: receiver))
         }
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     private func giveKeys(to receiver: ShardID) -> AdministrationReply {
@@ -70,7 +70,7 @@ extension ShardServer {
         let result = hashVotes.heard(hash, from: node, electorate, at: timing.now)
         for node in result.differing { onProblem(.differs(node, at: hash.slot)) }
         guard let agreement = result.agreement else { return }
-        clients.usual.write(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value)) { _ in }
+        clients.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value))) { _ in }
     }
 
     /// An operator says which of the differing tables is right while no quorum has the same. All others are discarded and made again.
@@ -82,8 +82,8 @@ extension ShardServer {
             return completion(.error("that node's table is not among those that differ"))
         }
         let slot = dispute.slot.rawValue
-        clients.usual.write(dispute.isOfRows ? .compareRows(slot: slot, hash: table.hash) : .compareTables(slot: slot, hash: table.hash)) {
-            reply in
+        let verdict: Mutation = dispute.isOfRows ? .compareRows(slot: slot, hash: table.hash) : .compareTables(slot: slot, hash: table.hash)
+        clients.execute(.mutation(verdict)) { reply in
             guard case .outcome = reply else { return completion(.busy("this could not be written; try again")) }
             completion(.done)
         }

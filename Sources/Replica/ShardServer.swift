@@ -5,7 +5,7 @@ package import Sharding
 
 /// One shard on one node: its replica, and the client that finds the leader for this node's clients. Confined to one thread: all calls to
 /// it, and all its calls to its ports, are made there.
-package final class ShardServer {
+package final class ShardServer: CommandExecutor {
     package struct Settings: Hashable, Sendable {
         package let shard: ShardDescription
         package let node: NodeID
@@ -35,7 +35,9 @@ package final class ShardServer {
 
         var firstMembers: [NodeID] { shard.nodes ?? nodes }
         /// The other nodes, those that should have full replicas first.
-        var peers: [NodeID] { (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + otherNodes).filter { $0 != node } }
+        package var peers: [NodeID] {
+            (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + otherNodes).filter { $0 != node }
+        }
         /// The nodes that are not to have a replica.
         var otherNodes: [NodeID] { shard.nodes.map { members in nodes.filter { !members.contains($0) } } ?? [] }
     }
@@ -47,11 +49,11 @@ package final class ShardServer {
     let replica: Replica
     /// The ledger decides this, not the cluster file.
     let isWitness: Bool
-    let clients: ShardClients
+    let clients: any ClientPort
     private let procedurePort: (any ProcedurePort)?
     /// Nil before the first procedure that this node has to carry out.
     private var procedures: ProcedureQueue?
-    private(set) var turns: TurnQueue?
+    private(set) var turns: BlockedClients?
     /// This node's clients want to know of changes.
     private var reportsChanges = false
     private var isReporting = false
@@ -74,7 +76,7 @@ package final class ShardServer {
     let timing: any TimingPort
     /// The client or the replica is handling something. A command that arrives now was issued by one of their completions.
     private var isAtWork = false
-    private var localReads = PendingRing<(ServiceReply) -> Void>()
+    private var localReadCount: Int = 0
     private let early: EarlyCommands
     private var handingOver: [(completion: () -> Void, deadline: Instant)] = []
     /// The deadline last passed to `TimingPort.wake`. If the real one moves later, the wake-up comes early and sets it again.
@@ -99,7 +101,7 @@ package final class ShardServer {
         settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, aloneSince: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
         snapshots: any SnapshotPort, procedures: (any ProcedurePort)? = nil, network: any NetworkPort, timing: any TimingPort,
-        elections: ElectionTurns = ElectionTurns(), leases: SharedLeases? = nil, ordinal: Int = 0
+        client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
         procedurePort = procedures
         isWitness = recovered.identity.incarnation.isWitness
@@ -121,7 +123,7 @@ package final class ShardServer {
             compactedUpTo: recovered.compactedUpTo, stalenessMax: settings.cluster.stalenessMax, limits: settings.limits, ledger: ledger,
             table: table, timing: timing, elections: elections, leases: leases ?? SharedLeases(process: 0),
             send: { network.send($0, shard: shard) }, flush: { network.flush() }, answer: { loopback.answer?($0) })
-        clients = ShardClients(settings, timing) { loopback.send($0, to: $1) }
+        clients = makeClient(settings, timing) { loopback.send($0, to: $1) }
         self.snapshots = SnapshotExchange(
             node: settings.node, others: settings.peers, supportedLevel: settings.group.supportedLevel, isWitness: isWitness,
             port: snapshots, timing: timing,
@@ -133,7 +135,7 @@ package final class ShardServer {
         }
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
         claim = settings.firstRange.map(makeClaim)
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     /// The completions that must wake the event loop. The shard may receive the others later: before its next input, or at its next
@@ -155,7 +157,7 @@ package final class ShardServer {
             senders = makeSenders()
         }
         carryOutRequests()
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     package func received(_ envelope: Envelope) {
@@ -165,7 +167,7 @@ package final class ShardServer {
         replica.received(envelope)
         let needsTurn = replica.needsTurn(since: earlier) || armedAt.map { replica.status.deadline < $0 } ?? true
         carryOutRequests()
-        if needsTurn { timing.requestTurn() }
+        if needsTurn { timing.requestIteration() }
     }
 
     /// `nodes` are those with which this node has streams in both directions. Called at each change.
@@ -173,14 +175,14 @@ package final class ShardServer {
         nodesWithStreams = nodes
         replica.streamsChanged(with: nodes)
         carryOutRequests()
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     /// The node's heartbeats do not stand for those of the group any more.
     package func endQuiescence() {
         replica.wake()
         carryOutRequests()
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     package func received(_ message: ServiceMessage, from node: NodeID) {
@@ -209,14 +211,13 @@ package final class ShardServer {
             loopback.send(
                 .queryRefused(token: token, .notLeader(replica.status.leads == nil ? replica.status.leader?.rawValue : nil)), to: node)
         case .query(let token, let query):
-            let reader: Reader = node == settings.node ? .local(token, isStaleAllowed: false) : .remote(node, token)
-            if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: reader) }
-            replica.read(query, for: reader)
-        case .outcome, .refused, .answer, .queryRefused, .answerTooLarge: clients.received(message, from: node)
+            let id = QueryID(node: node, token: token)
+            if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: id) }
+            replica.read(query, for: .client(id))
+        case .outcome, .refused, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.hasNoReplica(node)
         case .leads: break
         case .changesWanted: watch(for: node)
-        case .changes(let number, let changes): clients.heard(number, changes, from: node)
         case .snapshotWanted(let request) where request.isOfWitness: sendLogStart(atLeast: Slot(request.atLeast), to: node)
         case .snapshotWanted(let request) where request.supportedLevel < settings.group.supportedLevel.rawValue:
             refuseSnapshot(to: node)
@@ -247,7 +248,7 @@ package final class ShardServer {
             break
         }
         deliverLocal()
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     package func woke() {
@@ -262,10 +263,10 @@ package final class ShardServer {
         }
         snapshots.tick()
         if let dispute = hashVotes.tick(at: timing.now), replica.status.leads != nil { onProblem(.disputed(dispute)) }
-        endTurn()
+        endIteration()
     }
 
-    package func endTurn() {
+    package func endIteration() {
         isAtWork = true
         defer { isAtWork = false }
         clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
@@ -278,7 +279,7 @@ package final class ShardServer {
         for (command, completion) in early.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
         snapshots.leads(replica.status.leads != nil)
         deliverLocal()
-        replica.endTurn()
+        replica.endIteration()
         carryOutRequests()
         deliverLocal()
         finishHandover()
@@ -323,7 +324,7 @@ package final class ShardServer {
     // MARK: Commands
 
     /// A witness has no table, and nobody tells a replica without a place how old its table is. The leader's answer is newer in any case.
-    package var passesOnLocalReads: Bool {
+    package var forwardsLocalReads: Bool {
         isWitness || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
     }
 
@@ -331,22 +332,22 @@ package final class ShardServer {
         // An older leader would end the stream at a command that it does not know.
         if !isLocal, early.keeps(command, replica.status) {
             early.take(command, completion: completion)
-            return timing.requestTurn()
+            return timing.requestIteration()
         }
-        if case .query(let query) = command, isLocal, !passesOnLocalReads {
-            replica.read(query, for: .local(localReads.append(completion), isStaleAllowed: true))
+        if case .query(let query) = command, isLocal, !forwardsLocalReads {
+            replica.read(query, for: localReader(completion))
         } else {
             clients.execute(command, completion: completion)
         }
         // The table reads for some clients while the event loop still takes requests of others.
         if loopback.count >= ReadQueue.handedOverAtOnce, !isAtWork { deliverLocal() }
         // It has a deadline, also where nothing could be sent.
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
-    private var queueOfTurns: TurnQueue {
+    private var queueOfTurns: BlockedClients {
         if let turns { return turns }
-        let queue = TurnQueue(
+        let queue = BlockedClients(
             timing: timing, leads: { [unowned self] in replica.status.leads != nil },
             read: { [unowned self] query, completion in
                 execute(.query(query), isLocal: true) {
@@ -371,8 +372,8 @@ package final class ShardServer {
             refuse: { [loopback] in loopback.send(.refused(session: $1, sequence: $2, $3), to: $0) },
             read: { [weak self] query, completion in
                 guard let self else { return completion(nil) }
-                let token = localReads.append { if case .outcome(let outcome) = $0 { completion(outcome) } else { completion(nil) } }
-                replica.readAtLogTime(query, for: .local(token, isStaleAllowed: true))
+                let reader = localReader { if case .outcome(let outcome) = $0 { completion(outcome) } else { completion(nil) } }
+                replica.readAtLogTime(query, for: reader)
             })
         procedures = queue
         return queue
@@ -388,17 +389,28 @@ package final class ShardServer {
             loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
         case .refused(let origin, let session, let sequence, let refusal):
             loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
-        case .read(.remote(let node, let token), let outcome): loopback.send(message(answering: token, outcome), to: node)
-        case .read(.local(let token, isStaleAllowed: false), let outcome):
-            clients.usual.received(.answer(token: token, outcome), from: settings.node)
-        case .read(.local(let token, isStaleAllowed: true), let outcome): localReads.remove(token)?(.outcome(outcome))
-        case .readRefused(.remote(let node, let token), let refusal): loopback.send(.queryRefused(token: token, refusal), to: node)
-        case .readRefused(.local(let token, isStaleAllowed: false), let refusal):
-            clients.usual.received(.queryRefused(token: token, refusal), from: settings.node)
-        case .readRefused(.local(let token, isStaleAllowed: true), _):
-            localReads.remove(token)?(.failed(.busy("shard \(settings.shard.name) has too many reads waiting; try again")))
-        case .readStale(let reader): answerStale(reader)
+        case .read(.client(let id), let outcome) where id.node == settings.node:
+            clients.received(.answer(token: id.token, outcome), from: id.node)
+        case .read(.client(let id), let outcome): loopback.send(message(answering: id.token, outcome), to: id.node)
+        case .readRefused(.client(let id), let refusal):
+            let message = ServiceMessage.queryRefused(token: id.token, refusal)
+            if id.node == settings.node { clients.received(message, from: id.node) } else { loopback.send(message, to: id.node) }
+        case .read(let reader, let outcome): completeLocal(reader, .outcome(outcome))
+        case .readRefused(let reader, _):
+            completeLocal(reader, .failed(.busy("shard \(settings.shard.name) has too many reads waiting; try again")))
+        case .readStale(let reader): completeLocal(reader, .failed(staleFailure))
         }
+    }
+
+    private func localReader(_ completion: @escaping (ServiceReply) -> Void) -> Reader {
+        localReadCount += 1
+        return .local(completion)
+    }
+
+    private func completeLocal(_ reader: Reader, _ reply: ServiceReply) {
+        guard case .local(let completion) = reader else { return }
+        localReadCount -= 1
+        completion(reply)
     }
 
     private func message(answering token: UInt64, _ outcome: Outcome) -> ServiceMessage {
@@ -407,19 +419,17 @@ package final class ShardServer {
             ? .answer(token: token, outcome) : .answerTooLarge(token: token, byteCount: UInt64(byteCount))
     }
 
-    private func answerStale(_ reader: Reader) {
-        guard case .local(let token, isStaleAllowed: true) = reader else { return }
+    private var staleFailure: ServiceFailure {
         let bound = Int(settings.cluster.stalenessMax.milliseconds)
         let age = replica.group.staleness(at: timing.now).map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
-        localReads.remove(token)?(
-            .failed(.stale("this datacenter's copy of \(settings.shard.name) \(age); the bound is \(bound) ms: READWRITE asks the leader")))
+        return .stale("this datacenter's copy of \(settings.shard.name) \(age); the bound is \(bound) ms: READWRITE asks the leader")
     }
 
     package func reportChanges(_ isWanted: Bool) {
         reportsChanges = isWanted
         followInterest()
         // A quiescent witness has no other reason to wake, and has to ask a peer for the changes.
-        if isWitness { timing.requestTurn() }
+        if isWitness { timing.requestIteration() }
     }
 
     /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.
@@ -450,7 +460,7 @@ package final class ShardServer {
         replica.handOver()
         carryOutRequests()
         handingOver.append((completion, timing.now + replica.group.settings.handoverTimeout))
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     private func finishHandover() {
@@ -470,7 +480,7 @@ package final class ShardServer {
     package var load: ShardLoad {
         ShardLoad(
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.readCount,
-            ledgerReads: replica.ledgerReadCount, writes: clients.writeCount, queries: clients.queryCount, localReads: localReads.count,
+            ledgerReads: replica.ledgerReadCount, writes: clients.writeCount, queries: clients.queryCount, localReads: localReadCount,
             handovers: handingOver.count, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
     }
 }

@@ -5,7 +5,7 @@ internal import KeyValue
 /// The versions are read like any other query, in the order of arrival: a node of release 0.2.0 sends the client's next reads along.
 final class WatchRequests {
     /// The keys of the reads that are under way, once for each time that a request has come.
-    private var reading: [Reader: [[[UInt8]]]] = [:]
+    private var reading: [QueryID: [[[UInt8]]]] = [:]
     /// Carries out a command like one of this node's clients.
     private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
     private let deliver: (ReplicaAnswer) -> Void
@@ -15,41 +15,41 @@ final class WatchRequests {
         self.deliver = deliver
     }
 
-    func expect(_ keys: [[UInt8]], for reader: Reader) { reading[reader, default: []].append(keys) }
+    func expect(_ keys: [[UInt8]], for id: QueryID) { reading[id, default: []].append(keys) }
 
     /// Returns true if the answer is to a `WATCH` that needs the log. It is delivered later then.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         guard !reading.isEmpty else { return false }
         switch answer {
-        case .read(let reader, let outcome):
-            guard let keys = takeKeys(of: reader), case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else {
+        case .read(.client(let id), let outcome):
+            guard let keys = takeKeys(of: id), case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else {
                 return false
             }
-            complete(found, of: keys, for: reader)
+            complete(found, of: keys, for: id)
             return true
-        case .readRefused(let reader, _), .readStale(let reader): _ = takeKeys(of: reader)
-        case .applied, .refused: break
+        case .readRefused(.client(let id), _): _ = takeKeys(of: id)
+        case .applied, .refused, .read(.local, _), .readRefused(.local, _), .readStale: break
         }
         return false
     }
 
-    private func takeKeys(of reader: Reader) -> [[UInt8]]? {
-        let keys = reading[reader]?.popLast()
-        if reading[reader]?.isEmpty == true { reading[reader] = nil }
+    private func takeKeys(of id: QueryID) -> [[UInt8]]? {
+        let keys = reading[id]?.popLast()
+        if reading[id]?.isEmpty == true { reading[id] = nil }
         return keys
     }
 
-    private func complete(_ found: [Int64?], of keys: [[UInt8]], for reader: Reader) {
+    private func complete(_ found: [Int64?], of keys: [[UInt8]], for id: QueryID) {
         let absent = found.indices.filter { found[$0] == 0 }
         execute(.mutation(.watchAbsent(keys: absent.map { keys[$0] }))) { [deliver] reply in
             switch reply {
             case .outcome(.integers(let given)) where given.count == absent.count:
                 var versions = found
                 for (index, version) in zip(absent, given) { versions[index] = version }
-                deliver(.read(reader, .integers(versions)))
-            case .outcome(let outcome): deliver(.read(reader, outcome))
-            case .failed(.unavailable), .failed(.indeterminate): deliver(.readRefused(reader, .notLeader(nil)))
-            case .failed: deliver(.readRefused(reader, .busy))
+                deliver(.read(.client(id), .integers(versions)))
+            case .outcome(let outcome): deliver(.read(.client(id), outcome))
+            case .failed(.unavailable), .failed(.indeterminate): deliver(.readRefused(.client(id), .notLeader(nil)))
+            case .failed: deliver(.readRefused(.client(id), .busy))
             }
         }
     }

@@ -46,7 +46,7 @@ struct WriteHold {
         replica.proposals.release()
         drainedAt = nil
         deadline = .distantFuture
-        replica.timing.requestTurn()
+        replica.timing.requestIteration()
     }
 }
 

@@ -2,6 +2,7 @@ import KeyValue
 import NIOCore
 import NIOEmbedded
 import Replica
+import Routing
 import Testing
 
 /// Commands that wait until there is something to take.

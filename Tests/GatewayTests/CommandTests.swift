@@ -3,6 +3,7 @@ import KeyValue
 import NIOEmbedded
 import Paxos
 import Replica
+import Routing
 import Testing
 
 let noDatabase = "-ERR DB index is out of range: there are databases 0 to 15\r\n"

@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 import Testing
 
 /// As Redis 7 answers.

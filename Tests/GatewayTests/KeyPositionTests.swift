@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 import Testing
 
 /// The keys that are checked against a user's rights, which `COMMAND GETKEYS` returns, are the keys that the shards are asked for.

@@ -1,6 +1,7 @@
 import Gateway
 import KeyValue
 import Replica
+import Routing
 import Testing
 
 /// What a script sees of all keys and of its user's rights.

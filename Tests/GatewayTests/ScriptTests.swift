@@ -4,6 +4,7 @@ import NIOCore
 import NIOPosix
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Synchronization
 import Testing

@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 
 /// A service with keys and values in memory. It answers at once, or when the test tells it to, in the order that the test chooses.
 final class ScriptedService: CommandService {

@@ -1,6 +1,7 @@
 import Gateway
 import KeyValue
 import Replica
+import Routing
 import Testing
 
 private let wrongPassword = "-WRONGPASS invalid username-password pair or user is disabled.\r\n"

@@ -1,6 +1,7 @@
 import KeyValue
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Testing
 

@@ -391,8 +391,9 @@ private final class Move: TimingPort {
                 if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
             })
-        sender = KeySender(
-            shard, access, self, elementsAtOnce: elementsAtOnce, holdMax: .milliseconds(1_000), electionTimeout: .milliseconds(300))
+        var limits = ShardLimits()
+        limits.movedElementsMax = elementsAtOnce
+        sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: .milliseconds(300))
     }
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }
@@ -428,6 +429,6 @@ private final class Move: TimingPort {
 
     var stamp: Stamp { .zero }
     func random() -> UInt64 { 4 }
-    func requestTurn() {}
+    func requestIteration() {}
     func wake(at instant: Instant) {}
 }

@@ -1,6 +1,7 @@
 import KeyValue
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Simulator
 
@@ -55,7 +56,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: ClusterSettings(),
                 group: group, limits: limits),
             recovered: recovered, appliedUpTo: .none, ledger: self, table: self, snapshots: self, procedures: self,
-            network: self, timing: self)
+            network: self, timing: self, client: ShardClients.init)
         server.onProblem = { [unowned self] in problems.append($0) }
     }
 
@@ -67,7 +68,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 pending.removeFirst()()
             } else if isTurnAsked {
                 isTurnAsked = false
-                server.endTurn()
+                server.endIteration()
             } else if wakesAt <= end {
                 now = max(now, wakesAt)
                 wakesAt = .distantFuture
@@ -182,7 +183,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
             server.completed(.answers(queries.map { (try? machine.answer($0, from: rows, at: time.time)) ?? .done }))
         }
     }
-    func findExpired(at time: UInt64, anew: Bool) {
+    func findExpired(at time: UInt64, fromStart: Bool) {
         pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, next: nil, expired: []))) }
     }
     func hashRows(at slot: Slot) { pending.append { [unowned self] in server.completed(.rowsHashed(rowsHash)) } }
@@ -198,6 +199,6 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) { sent.append((message, node)) }
 
-    func requestTurn() { isTurnAsked = true }
+    func requestIteration() { isTurnAsked = true }
     func wake(at instant: Instant) { wakesAt = instant }
 }

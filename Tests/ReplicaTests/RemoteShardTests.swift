@@ -1,6 +1,7 @@
 import KeyValue
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Testing
 
@@ -32,7 +33,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         randomCount += 1
         return randomCount << 20
     }
-    func requestTurn() { isTurnAsked = true }
+    func requestIteration() { isTurnAsked = true }
     func wake(at instant: Instant) { wakesAt = instant }
     func send(_ envelope: Envelope, shard: ShardID) {}
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) { sent.append((message, node)) }
@@ -43,7 +44,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         while true {
             if isTurnAsked {
                 isTurnAsked = false
-                shard.endTurn()
+                shard.endIteration()
             } else if wakesAt <= end {
                 now = max(now, wakesAt)
                 wakesAt = .distantFuture

@@ -312,12 +312,12 @@ import Testing
         }
         // Slot s is at 10 s ms. So the keys expire at 100, 110, …
         replica.table.apply([opening] + (2...700).map { expiring($0, "key\($0)", after: 80) })
-        replica.table.findExpired(at: 95, anew: true)
+        replica.table.findExpired(at: 95, fromStart: true)
         #expect(recorder.seen.expiries.last == TableExpiry(time: 7000, next: 100, expired: []))
         func allExpired(at time: UInt64) -> [[UInt8]] {
             var found: [[UInt8]] = []
             repeat {
-                replica.table.findExpired(at: time, anew: false)
+                replica.table.findExpired(at: time, fromStart: false)
                 found += recorder.seen.expiries.last?.expired ?? []
             } while recorder.seen.expiries.last?.expired != []
             return found
@@ -329,7 +329,7 @@ import Testing
         #expect(answer(.count, replica, recorder) == .integer(109))
         #expect(allExpired(at: 7021).last == bytes("soon"))
         replica.table.apply([entry(703, .deleteAll), expiring(704, "last", after: 100)])
-        replica.table.findExpired(at: 7100, anew: false)
+        replica.table.findExpired(at: 7100, fromStart: false)
         #expect(recorder.seen.expiries.last == TableExpiry(time: 7040, next: 7140, expired: []))
         replica.table.apply([expiring(705, "sooner", after: 10)])
         #expect(recorder.seen.expiries.last == TableExpiry(time: 7050, next: 7060, expired: nil))
@@ -346,7 +346,7 @@ import Testing
         let replica = try replicas.open(recorder)
         let short = Mutation.setForTime(key: bytes("k"), value: [], condition: .always, returnsPrevious: false, .milliseconds(10))
         replica.table.apply([opening, entry(2, short)] + (3...10).map { set($0, "other", "value") })
-        for isNew in [true, false, true] { replica.table.findExpired(at: 100, anew: isNew) }
+        for isNew in [true, false, true] { replica.table.findExpired(at: 100, fromStart: isNew) }
         #expect(recorder.seen.expiries.suffix(3).map(\.expired) == [[bytes("k")], [], [bytes("k")]])
     }
 
@@ -356,14 +356,14 @@ import Testing
         let replica = try replicas.open(recorder)
         let row = TransferredRow.string(key: bytes("k"), value: [], expiresAt: 15)
         replica.table.apply([opening, entry(2, .transfer(.prepare(attempt: 1, .all))), entry(3, .transfer(.put(attempt: 1, [row])))])
-        replica.table.findExpired(at: 100, anew: true)
+        replica.table.findExpired(at: 100, fromStart: true)
         #expect(recorder.seen.expiries.last?.expired == [])
         replica.table.apply([entry(4, .transfer(.open(attempt: 1, time: 100, slotsBefore: 0)))])
         #expect(recorder.seen.expiries.last == TableExpiry(time: 100, next: 100, expired: nil), "the leader has to ask again")
-        replica.table.findExpired(at: 100, anew: false)
+        replica.table.findExpired(at: 100, fromStart: false)
         #expect(recorder.seen.expiries.last?.expired == [bytes("k")])
         replica.table.apply([entry(5, .transfer(.begin(receiver: 1, .all))), entry(6, .transfer(.handOver(receiver: 1, attempt: 5)))])
-        replica.table.findExpired(at: 100, anew: true)
+        replica.table.findExpired(at: 100, fromStart: true)
         #expect(recorder.seen.expiries.last?.expired == [])
     }
 

@@ -1,6 +1,7 @@
 import KeyValue
 import NIOCore
 import Replica
+import Routing
 
 /// Carries out a command that waits: asks the shard's leader until it is this client's turn, and then does what the command does. If another one was
 /// faster, the client keeps its place.

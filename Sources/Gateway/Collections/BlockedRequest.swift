@@ -1,6 +1,7 @@
 import KeyValue
 import NIOCore
 import Replica
+import Routing
 
 /// A command that waits until it finds something, such as `BLPOP`. In a transaction or a script it does not wait.
 struct BlockedRequest {

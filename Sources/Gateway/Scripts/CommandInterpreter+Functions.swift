@@ -1,5 +1,6 @@
 import KeyValue
 import Replica
+import Routing
 
 /// Functions that are stored in the cluster.
 extension CommandInterpreter {

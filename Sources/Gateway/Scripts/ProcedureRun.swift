@@ -2,6 +2,7 @@ import KeyValue
 import NIOCore
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Synchronization
 

@@ -1,4 +1,5 @@
 import Replica
+import Routing
 import Synchronization
 
 /// The queue of a node's `MapFollower`. May be used on any thread.

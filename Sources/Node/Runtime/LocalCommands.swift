@@ -1,6 +1,7 @@
 import KeyValue
 import NIOCore
 import Replica
+import Routing
 
 /// Commands of the node's own process. They take the same way as those of its clients. Confined to one event loop.
 final class LocalCommands {

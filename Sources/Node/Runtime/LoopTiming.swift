@@ -11,7 +11,7 @@ final class LoopTiming: TimingPort {
     private var generator = SplitMix64(seed: .random(in: .min ... .max))
     private var isTurnRequested = false
     /// What its owner does at the end of a turn, and when its deadline has come. Set once the owner exists; no work comes before.
-    var endTurn: (() -> Void)?
+    var endIteration: (() -> Void)?
     var woke: (() -> Void)?
 
     /// Has to be called on the event loop.
@@ -27,16 +27,16 @@ final class LoopTiming: TimingPort {
 
     func random() -> UInt64 { generator.next() }
 
-    func requestTurn() {
+    func requestIteration() {
         guard !isTurnRequested else { return }
         isTurnRequested = true
         eventLoop.execute { [self] in
             isTurnRequested = false
-            endTurn?()
+            endIteration?()
         }
     }
 
     func wake(at instant: Instant) { alarm.set(alarmNumber, to: instant) }
 
-    func stop() { (endTurn, woke) = (nil, nil) }
+    func stop() { (endIteration, woke) = (nil, nil) }
 }

@@ -5,6 +5,7 @@ import Loops
 import NIOCore
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Transport
 

@@ -3,6 +3,7 @@ import KeyValue
 import Loops
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Transport
 

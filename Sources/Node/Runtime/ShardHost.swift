@@ -4,6 +4,7 @@ import Loops
 import NIOCore
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Storage
 import Transport
@@ -18,7 +19,7 @@ final class ShardHost {
     private let requests: NodeRequests
     private let eventLoop: any EventLoop
     private let alarm: LoopAlarm
-    private let elections: ElectionTurns
+    private let elections: ElectionLimiter
     private let leases: SharedLeases
     private let log: Logger
     /// A node without a replica of it does not know the cluster's identity.
@@ -42,7 +43,7 @@ final class ShardHost {
         log = parts.log
         self.shards = shards
         network = shards.transport ?? TransportOnOtherLoop(from: shards)
-        elections = ElectionTurns(candidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
+        elections = ElectionLimiter(candidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
         eventLoop = shards.loop.eventLoop
         alarm = LoopAlarm(eventLoop: eventLoop)
         identifyingShard = parts.groups.cluster.identifyingShard
@@ -113,7 +114,7 @@ final class ShardHost {
             settings: settings(shard), recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
             aloneSince: storage.lockedAt, ledger: replica.ledger, table: replica.table, snapshots: replica.snapshots,
             procedures: scripts.port(for: [shard] + cluster.receivers(of: shard), on: eventLoop), network: network, timing: timing,
-            elections: elections, leases: leases, ordinal: ordinal)
+            client: ShardClients.init, elections: elections, leases: leases, ordinal: ordinal)
         let log = NodeLog.of(shard.name, log)
         let isIdentifying = shard.id == identifyingShard
         server.onNotice = { [unowned server, unowned shards] in
@@ -128,7 +129,7 @@ final class ShardHost {
         if !shard.isMap { server.onChanges = { [unowned shards] in shards.gateway?.changed($0) } }
         server.shard = { [unowned shards] in shards.router?.plainShard($0) }
         shards.set(server, at: ordinal)
-        timing.endTurn = { [unowned shards] in shards.perform(ordinal) { $0.endTurn() } }
+        timing.endIteration = { [unowned shards] in shards.perform(ordinal) { $0.endIteration() } }
         timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.woke() } }
         return server
     }
@@ -139,7 +140,7 @@ final class ShardHost {
         let shard = RemoteShard(settings: settings(shards.groups.all[ordinal]), network: network, timing: timing)
         shard.onChanges = { [unowned shards] in shards.gateway?.changed($0) }
         shards.set(shard, at: ordinal)
-        timing.endTurn = { [unowned shard] in shard.endTurn() }
+        timing.endIteration = { [unowned shard] in shard.endIteration() }
         timing.woke = { [unowned shard] in shard.woke() }
         return shard
     }

@@ -3,6 +3,7 @@ import Glibc
 import Loops
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Storage
 import Transport

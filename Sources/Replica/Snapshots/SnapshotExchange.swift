@@ -133,7 +133,7 @@ final class SnapshotExchange {
             }
         }
         for (offer, verdict, taker) in decided.reversed() { conclude(offer, verdict, taker) }
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     private func conclude(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ taker: OfferTaker) {
@@ -192,7 +192,7 @@ final class SnapshotExchange {
             case .install(let slot, let replayThrough): port.install(slot: slot, replayThrough: replayThrough)
             }
         }
-        if !actions.isEmpty { timing.requestTurn() }
+        if !actions.isEmpty { timing.requestIteration() }
     }
 
     private func perform(_ actions: [SnapshotServing.Action]) {

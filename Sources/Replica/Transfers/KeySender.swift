@@ -99,12 +99,12 @@ package final class KeySender {
 
     /// A write of a client is held back for `holdMax` at most.
     package init(
-        _ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, elementsAtOnce: Int,
-        limits: ShardLimits = ShardLimits(), holdMax: TimeSpan, electionTimeout: TimeSpan
+        _ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, limits: ShardLimits, holdMax: TimeSpan,
+        electionTimeout: TimeSpan
     ) {
         stepSize = StepSize(limits, electionTimeout: electionTimeout)
-        firstElementCount = min(elementsAtOnce, Self.firstElementsMax)
-        elementBatch = BatchSize(count: firstElementCount, max: elementsAtOnce)
+        firstElementCount = min(limits.movedElementsMax, Self.firstElementsMax)
+        elementBatch = BatchSize(count: firstElementCount, max: limits.movedElementsMax)
         throttle = WriteThrottle(holdMax: holdMax)
         self.receiver = receiver
         keys = KeyBounds(receiver.keys)
@@ -180,7 +180,7 @@ package final class KeySender {
     }
 
     private func releaseWrites() {
-        if holdsWrites { timing.requestTurn() }
+        if holdsWrites { timing.requestIteration() }
         throttle.reset()
     }
 
@@ -190,7 +190,7 @@ package final class KeySender {
         let current = run
         releaseWrites()
         waiting = (timing.now + pause, { [weak self] in if let self, run == current { begin() } })
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     /// Calls `then` with the outcome, unless another run has begun. Without an outcome, a new attempt begins later.
@@ -313,7 +313,7 @@ package final class KeySender {
         let held = holdsWrites
         let isFirstCopy = isFirstPass || collections.hasUnfinished()
         throttle.beginStep(backlog: isFirstCopy ? nil : changedKeys.count + collections.backlog, at: timing.now)
-        if held != holdsWrites { timing.requestTurn() }
+        if held != holdsWrites { timing.requestIteration() }
     }
 
     private func scan(after id: UInt64) {
@@ -478,7 +478,7 @@ package final class KeySender {
                 releaseWrites()
                 guard tries <= (isHandedOver ? Self.triesWhileHandingOver : Self.triesMax) else { return begin() }
                 waiting = (timing.now + Self.pause, { [weak self] in if let self, run == current { send(rows) } })
-                timing.requestTurn()
+                timing.requestIteration()
             }
         }
     }

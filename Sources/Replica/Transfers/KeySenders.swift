@@ -53,7 +53,7 @@ final class KeySenders {
             guard let self, ballot == current else { return }
             guard case .outcome = reply, let transfers = reply.transfers else {
                 asksAt = timing.now + .milliseconds(200)
-                return timing.requestTurn()
+                return timing.requestIteration()
             }
             if let own = transfers.incoming, own.stage >= .handedOver { hasKeys = true }
             for transfer in transfers.all {

@@ -52,21 +52,10 @@ final class RangeClaim {
 
     private func retry() {
         deadline = timing.now + Self.retryDelay
-        timing.requestTurn()
+        timing.requestIteration()
     }
 }
 
 extension KeyBounds {
     package init(_ range: KeyRange) { self.init(lower: range.lower, upper: range.upper) }
-}
-
-extension ServiceReply {
-    /// The answer to `Query.transfers`; nil if there is none. No keys have moved in a group that can't answer that yet.
-    var transfers: KeyTransfers? {
-        switch self {
-        case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
-        case .outcome: KeyTransfers()
-        case .failed(let failure): failure == .below(.replicatedSettings) ? KeyTransfers() : nil
-        }
-    }
 }

@@ -24,7 +24,7 @@ extension ShardServer {
                     other.execute(command, isLocal: false, completion: completion)
                 }, time: { [unowned self] in replica.groupTime ?? 0 })
             return KeySender(
-                receiver, access, timing, elementsAtOnce: settings.limits.movedElementsMax, limits: settings.limits,
+                receiver, access, timing, limits: settings.limits,
                 holdMax: settings.cluster.requestTimeout / 4, electionTimeout: replica.group.settings.electionTimeout)
         }
         return KeySenders(settings.receivers.map(makeSender), hasKeys: settings.shard.source == nil, timing) { [unowned self] in

@@ -1,6 +1,7 @@
 import KeyValue
 import Paxos
 import Replica
+import Routing
 
 /// A list from which each job is taken once: by clients that wait for their turn, as `BLPOP` does.
 final class JobQueue {

@@ -2,6 +2,7 @@ import KeyValue
 import Linearizability
 import Paxos
 import Replica
+import Routing
 import Sharding
 
 /// One `SCAN` through all shards, page by page, at one node. It has to return each key once that existed before its start and is never

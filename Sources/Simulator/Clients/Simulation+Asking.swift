@@ -3,6 +3,7 @@ import KeyValue
 import Linearizability
 import Paxos
 import Replica
+import Routing
 import Sharding
 
 /// A command for one key, or for a pair of keys that are always written together.
@@ -141,7 +142,7 @@ extension Simulation {
         calls.append(
             ClientCall(number: calls.count, node: node.id, boot: life.number, key: key, input: input, isLocal: isLocal, invokedAt: now))
         if isLocal, let ordinal = cluster.ordinal(owning: Array(key.utf8)) {
-            calls[calls.count - 1].isPassedOn = life.shards[ordinal].server.passesOnLocalReads
+            calls[calls.count - 1].isPassedOn = life.shards[ordinal].server.forwardsLocalReads
         }
         if let tag = input.tag { attempts[tag, default: 0] += 1 }
     }

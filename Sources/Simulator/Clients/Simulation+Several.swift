@@ -2,6 +2,7 @@ import KeyValue
 import Linearizability
 import Paxos
 import Replica
+import Routing
 import Sharding
 
 /// One command for keys of several shards, with one key in each.

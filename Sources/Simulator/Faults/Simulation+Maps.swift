@@ -1,5 +1,6 @@
 import Paxos
 import Replica
+import Routing
 import Sharding
 
 /// Running nodes take up new maps, each at a moment of its own. A node with a stale map knows nothing of splits, even after the keys have moved.

@@ -3,6 +3,7 @@ import Node
 import Paxos
 import RESP
 import Replica
+import Routing
 import Sharding
 
 /// Runs `decree apply` for each map of the plan. It writes the map's epoch into the map's group, and leaves the rest to the production

@@ -1,6 +1,7 @@
 import KeyValue
 import Paxos
 import Replica
+import Routing
 import Sharding
 
 /// A shard of which one process has no replica, with its timers and its way to the network.
@@ -38,12 +39,12 @@ extension RemoteLife: TimingPort {
     var stamp: Stamp { Stamp(rawValue: life.node.wallClockMicroseconds / 1000) }
     func random() -> UInt64 { life.node.random.next() }
 
-    func requestTurn() {
+    func requestIteration() {
         guard !isTurnAsked else { return }
         isTurnAsked = true
         perform(at: life.simulation.now + life.node.random.span(1...30)) { remote in
             remote.isTurnAsked = false
-            remote.shard?.endTurn()
+            remote.shard?.endIteration()
         }
     }
 

@@ -4,6 +4,7 @@ import NIOCore
 import NIOEmbedded
 import Paxos
 import Replica
+import Routing
 import Sharding
 
 /// The production gateway and script engine of one process, on an embedded event loop that follows the node's clock.

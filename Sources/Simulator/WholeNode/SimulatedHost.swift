@@ -5,6 +5,7 @@ import NIOEmbedded
 import Node
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Storage
 

@@ -2,6 +2,7 @@ import FaultVFS
 import KeyValue
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Storage
 
@@ -22,7 +23,7 @@ final class NodeLife {
     /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
     var router: Router? { anyRouter?.shardCount == shards.count ? anyRouter : nil }
     /// Its shards come one after the other, so that they often wait.
-    let elections = ElectionTurns(candidatesMax: 1)
+    let elections = ElectionLimiter(candidatesMax: 1)
     let leases: SharedLeases
     let reports = StorageReports()
     private(set) var isOver = false

@@ -3,6 +3,7 @@ import Gateway
 import KeyValue
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Storage
 
@@ -111,7 +112,7 @@ final class ShardLife {
             settings: settings,
             recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo, aloneSince: node.lastLifeEndedAt,
             ledger: self, table: self, snapshots: self, procedures: life.host?.procedurePort(settings) ?? self, network: self, timing: self,
-            elections: life.elections,
+            client: ShardClients.init, elections: life.elections,
             leases: node.supportedLevel > .first ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice { simulation.leads(ballot, shard: ordinal) }
@@ -254,7 +255,7 @@ extension ShardLife: LedgerPort, TablePort {
 
     func read(_ queries: [Query], at time: ReadTime) { stores?.table.read(queries, at: time) }
     func reportChanges(_ isWanted: Bool) { stores?.table.reportChanges(isWanted) }
-    func findExpired(at time: UInt64, anew: Bool) { stores?.table.findExpired(at: time, anew: anew) }
+    func findExpired(at time: UInt64, fromStart: Bool) { stores?.table.findExpired(at: time, fromStart: fromStart) }
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }
 }
 
@@ -314,7 +315,7 @@ extension ShardLife: TimingPort {
         return number - number % UInt64(Settings().electionJitter.nanoseconds) + UInt64(node.random.below(2_000_000))
     }
 
-    func requestTurn() {
+    func requestIteration() {
         guard !isTurnAsked else { return }
         isTurnAsked = true
         simulation.after(node.random.span(1...30)) { [weak self] in
@@ -324,7 +325,7 @@ extension ShardLife: TimingPort {
                 isTurnAsked = false
                 idleTurns += 1
                 if idleTurns > 200 { simulation.fail("progress: \(place) asks for turn after turn, and nothing happens") }
-                server.endTurn()
+                server.endIteration()
                 check(simulation.loadCheck.problem(server.load))
             }
         }

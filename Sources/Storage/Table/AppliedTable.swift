@@ -227,9 +227,9 @@ struct AppliedTable: ~Copyable {
     private static let expiredMax = 32
 
     /// A key expires only in the shard that serves it. Elsewhere its row may be outdated, and its time may have been renewed.
-    mutating func findExpired(at time: UInt64, anew: Bool) throws(StorageError) -> TableExpiry {
+    mutating func findExpired(at time: UInt64, fromStart: Bool) throws(StorageError) -> TableExpiry {
         do {
-            if anew { rows.forgetExpiring() }
+            if fromStart { rows.forgetExpiring() }
             rows.beginReading()
             let due = try rows.takeExpired(at: time, limit: Self.expiredMax)
             try rows.endReading()

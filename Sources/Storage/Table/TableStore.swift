@@ -52,8 +52,8 @@ package final class TableStore: TablePort, Sendable {
         executor.enqueue { [self] in take([.apply(entries)]) }
     }
 
-    package func findExpired(at time: UInt64, anew: Bool) {
-        executor.enqueue { [self] in take([.findExpired(time, anew: anew)]) }
+    package func findExpired(at time: UInt64, fromStart: Bool) {
+        executor.enqueue { [self] in take([.findExpired(time, fromStart: fromStart)]) }
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
@@ -196,7 +196,7 @@ package final class TableStore: TablePort, Sendable {
                 let answers = try table.answers(queries, at: time, pending: &pending)
                 if !pending.isEmpty { after.events.append(.pendingQueries(pending)) }
                 after.events.append(.answers(answers))
-            case .findExpired(let time, let anew): after.events.append(.expiry(try table.findExpired(at: time, anew: anew)))
+            case .findExpired(let time, let fromStart): after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart)))
             case .rolledForward(let slot):
                 try table.unmap()
                 after.events.append(.applied(upTo: slot, []))
@@ -231,7 +231,7 @@ enum TableWork: Sendable {
     /// Entries whose commands need no answer.
     case replay([SlottedEntry])
     case read([Query], ReadTime)
-    case findExpired(UInt64, anew: Bool)
+    case findExpired(UInt64, fromStart: Bool)
     /// Everything that a start has left is applied. The file was mapped for that.
     case rolledForward(to: Slot)
     /// Reports that everything before it is done.

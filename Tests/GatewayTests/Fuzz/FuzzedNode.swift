@@ -5,6 +5,7 @@ import Loops
 import NIOCore
 import NIOEmbedded
 import Replica
+import Routing
 import Sharding
 
 /// A gateway over a table in memory. Commands and outcomes take their byte forms, as between two nodes.

@@ -1,5 +1,6 @@
 import Paxos
 import Replica
+import Routing
 import Simulator
 
 /// One process of a node, from its start to its end, with an event loop that can be paused.
@@ -28,7 +29,7 @@ final class Life: TimingPort {
             settings: ShardServer.Settings(
                 shard: world.shard, node: machine.node, nodes: world.nodes, cluster: world.cluster, limits: world.limits),
             recovered: recovered, appliedUpTo: machine.disk.table.appliedUpTo, ledger: SimulatedLedger(life: self), table: table,
-            snapshots: NoSnapshots(), network: Line(life: self), timing: self)
+            snapshots: NoSnapshots(), network: Line(life: self), timing: self, client: ShardClients.init)
         server.onNotice = { [unowned self] in world.note("\(machine.node) \($0)") }
     }
 
@@ -73,7 +74,7 @@ final class Life: TimingPort {
 
     func random() -> UInt64 { world.random.next() }
 
-    func requestTurn() {
+    func requestIteration() {
         guard !isTurnAsked else { return }
         isTurnAsked = true
         world.after(world.random.span(1...30)) { [weak self] in
@@ -83,7 +84,7 @@ final class Life: TimingPort {
                 isTurnAsked = false
                 idleTurns = idle + 1
                 if idleTurns > 60 { world.fail("\(machine.node) asks for turn after turn, and nothing happens") }
-                server.endTurn()
+                server.endIteration()
             }
         }
     }

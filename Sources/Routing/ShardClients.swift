@@ -1,10 +1,11 @@
-internal import KeyValue
-internal import Paxos
+package import KeyValue
+package import Paxos
+package import Replica
 
 /// This node's clients of one shard. Each has a session of its own, so that none waits for another's commands. Most nodes need only the first.
-final class ShardClients {
+package final class ShardClients: ClientPort {
     /// For everything that is answered at once.
-    let usual: ShardClient
+    private let usual: ShardClient
     /// Nil before the first procedure.
     private var ofProcedures: ShardClient?
     /// For questions that may take long to answer. Nil before the first one.
@@ -12,15 +13,13 @@ final class ShardClients {
     private let make: (_ waitsLong: Bool) -> ShardClient
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
-    var peers: [NodeID] { didSet { for client in [usual, ofProcedures, ofWaiting] { client?.peers = peers } } }
+    package var peers: [NodeID] { didSet { for client in [usual, ofProcedures, ofWaiting] { client?.peers = peers } } }
     private var watch = ChangeWatch()
-    /// Called for keys that have changed, if `watchChanges` has asked for it. Nil if any key may have changed.
-    var onChanges: (KeyChanges?) -> Void = { _ in }
+    package var onChanges: (KeyChanges?) -> Void = { _ in }
     private var leader: NodeID?
     private var isNotMember = false
 
-    /// `send` takes messages to any node.
-    init(_ settings: ShardServer.Settings, _ timing: any TimingPort, send: @escaping (ServiceMessage, NodeID) -> Void) {
+    package init(_ settings: ShardServer.Settings, _ timing: any TimingPort, send: @escaping (ServiceMessage, NodeID) -> Void) {
         self.send = send
         self.timing = timing
         peers = settings.peers
@@ -28,7 +27,7 @@ final class ShardClients {
         usual = make(false)
     }
 
-    func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
+    package func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
         switch command {
         case .mutation(.procedure(let procedure)): client(&ofProcedures).write(.procedure(procedure), completion: completion)
         case .mutation(let mutation): usual.write(mutation, completion: completion)
@@ -48,14 +47,14 @@ final class ShardClients {
     }
 
     /// Each client knows its own answers.
-    func received(_ message: ServiceMessage, from node: NodeID) {
+    package func received(_ message: ServiceMessage, from node: NodeID) {
+        if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
         usual.received(message, from: node)
         ofProcedures?.received(message, from: node)
         ofWaiting?.received(message, from: node)
     }
 
-    /// See `ShardClient.leaderIs`.
-    func leaderIs(_ leader: NodeID?, isNotMember: Bool) {
+    package func leaderIs(_ leader: NodeID?, isNotMember: Bool) {
         self.leader = leader
         self.isNotMember = isNotMember
         usual.leaderIs(leader, isNotMember: isNotMember)
@@ -63,10 +62,9 @@ final class ShardClients {
         ofWaiting?.leaderIs(leader, isNotMember: isNotMember)
     }
 
-    /// Hears of changed keys from another node.
-    func watchChanges(_ isWanted: Bool) { watch.set(isWanted && !peers.isEmpty) }
+    package func watchChanges(_ isWanted: Bool) { watch.set(isWanted && !peers.isEmpty) }
 
-    func heard(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID) {
+    private func receivedChanges(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID) {
         switch watch.heard(number, changes, from: node, at: timing.now) {
         case .none: break
         case .changes(let changes): onChanges(changes)
@@ -74,7 +72,7 @@ final class ShardClients {
         }
     }
 
-    func tick() {
+    package func tick() {
         if let (node, hasLost) = watch.nodeToAsk(among: peers, at: timing.now) {
             send(.changesWanted, node)
             if hasLost { onChanges(nil) }
@@ -84,10 +82,10 @@ final class ShardClients {
         ofWaiting?.tick()
     }
 
-    var deadline: Instant {
+    package var deadline: Instant {
         min(usual.deadline, ofProcedures?.deadline ?? .distantFuture, ofWaiting?.deadline ?? .distantFuture, watch.deadline)
     }
 
-    var writeCount: Int { max(usual.writeCount, ofProcedures?.writeCount ?? 0) }
-    var queryCount: Int { max(usual.queryCount, ofWaiting?.queryCount ?? 0) }
+    package var writeCount: Int { max(usual.writeCount, ofProcedures?.writeCount ?? 0) }
+    package var queryCount: Int { max(usual.queryCount, ofWaiting?.queryCount ?? 0) }
 }

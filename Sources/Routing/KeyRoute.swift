@@ -1,6 +1,7 @@
 internal import DequeModule
 import KeyValue
 import Paxos
+import Replica
 
 /// The way to keys that move to a new shard (docs/protocol.md, "Moving keys"). It sends commands only to a shard that has said that it serves the keys.
 ///

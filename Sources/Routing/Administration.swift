@@ -1,4 +1,5 @@
-package import Paxos
+import Paxos
+package import Replica
 import Sharding
 
 /// A request of an operator to one shard's replica on this node. It uses the names of the cluster file.
@@ -23,37 +24,12 @@ package enum AdministrationRequest: Hashable, Sendable {
     case node(NodeRequest)
 }
 
-/// An `AdministrationRequest` whose shard and node have been found.
-package enum ShardTask: Hashable, Sendable {
-    case makeSnapshot
-    case readSnapshot(slot: Slot, offset: UInt64)
-    case replace(NodeID)
-    case trust(NodeID)
-    case setMembers([NodeID])
-    case giveKeys(to: ShardID)
-}
-
 /// What an operator can change of a node while it runs. Each completion is called once, on the caller's thread.
 package protocol NodeHost: AnyObject {
     /// `ordinal` is that of `Router.group`.
     func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
-}
-
-package enum AdministrationReply: Hashable, Sendable {
-    case done
-    case snapshot(SnapshotOffer)
-    case bytes([UInt8])
-    case progress(String)
-    /// Only the leader can do this. Names the leader, if it is known.
-    case notLeader(NodeID?)
-    /// The request can't be carried out. The text begins with the error's code, and says why and what to do.
-    case refused(String)
-
-    static func unavailable(_ text: String) -> AdministrationReply { .refused("UNAVAILABLE " + text) }
-    static func busy(_ text: String) -> AdministrationReply { .refused("BUSY " + text) }
-    static func error(_ text: String) -> AdministrationReply { .refused("ERR " + text) }
 }
 
 extension Router {

@@ -1,4 +1,5 @@
 package import KeyValue
+package import Replica
 
 /// Serves a gateway: takes any command for any keys, finds the shard and its leader, retries, and answers once. Confined to one thread, the
 /// gateway's event loop.
@@ -34,33 +35,4 @@ package enum ServiceRequest: Hashable, Sendable {
     case databaseSizes
     /// A random key of any shard.
     case randomKey(isLocal: Bool, in: Database = .first)
-}
-
-package enum ServiceReply: Hashable, Sendable {
-    case outcome(Outcome)
-    case failed(ServiceFailure)
-}
-
-/// Why there is no outcome. `isDefinite` says that the command has not been applied and never will be.
-package enum ServiceFailure: Hashable, Sendable {
-    /// No shard owns the key. The text names the shards and their ranges.
-    case noShard(String)
-    /// The keys of an atomic command lie in several shards.
-    case crossShard(String)
-    /// Nothing happened: no leader was reached in time.
-    case unavailable(String)
-    /// The command may have been applied: a leader received it, and no answer came in time.
-    case indeterminate(String)
-    /// Nothing happened: a limit has been reached.
-    case busy(String)
-    /// Nothing happened: the disks have no room.
-    case diskFull(String)
-    /// Nothing happened: the command, or the answer to a read, is larger than a message between nodes may be.
-    case tooLarge(String)
-    /// The table is older than a local read allows.
-    case stale(String)
-
-    package var isDefinite: Bool {
-        if case .indeterminate = self { false } else { true }
-    }
 }

@@ -5,7 +5,7 @@ import Paxos
 /// them in the order in which they came, and tells as many that it is their turn as there are elements. Each then sends the command that takes one.
 ///
 /// Nothing is lost with the leader: the nodes ask its successor, and say again when their clients came.
-final class TurnQueue {
+final class BlockedClients {
     private struct WaiterID: Hashable {
         let node: NodeID
         let token: UInt64
@@ -36,8 +36,6 @@ final class TurnQueue {
         let until: Instant
     }
 
-    /// Then the node asks again. It would otherwise not know whether its question was lost.
-    static let waitTime = TimeSpan.milliseconds(4000)
     /// Who does not take its turn within this time has gone.
     private static let grantTime = TimeSpan.milliseconds(1000)
     private static let questionsMax = 256
@@ -71,7 +69,7 @@ final class TurnQueue {
         guard leads() else { return answer(node, token, nil) }
         let id = WaiterID(node: node, token: token)
         remove { $0.id == id }
-        let waiter = Waiter(id: id, command: command, until: timing.now + Self.waitTime)
+        let waiter = Waiter(id: id, command: command, until: timing.now + ShardLimits.longPollTime)
         // Who asks again has found nothing.
         for key in command.keys { grants[key]?.removeAll { $0.node == node && $0.arrival == waiter.arrival } }
         waiters.insert(waiter, at: waiters.firstIndex { $0.arrival > waiter.arrival } ?? waiters.count)

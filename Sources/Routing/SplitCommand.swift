@@ -1,4 +1,5 @@
 import KeyValue
+import Replica
 
 /// A command for keys of several shards, split into one command for each shard. It also merges their outcomes into one. Each part is atomic
 /// within its shard and independent of the others.

@@ -1,5 +1,6 @@
 internal import KeyValue
 internal import Paxos
+internal import Replica
 internal import Sharding
 
 /// One node's client of one shard. It keeps a session, finds the leader, retries, and answers each command exactly once.
@@ -371,7 +372,7 @@ final class ShardClient {
     private func retryLater() {
         guard retryAt == nil else { return }
         retryAt = timing.now + Self.retryDelay
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     /// The next moment at which `tick` has something to do.
@@ -458,14 +459,14 @@ extension ServiceMessage {
 }
 
 extension ShardClient {
-    /// `waitsLong`: the leader answers only once something has happened, or after `TurnQueue.waitTime`.
+    /// `waitsLong`: the leader answers only once something has happened, or after `ShardLimits.longPollTime`.
     convenience init(
         _ settings: ShardServer.Settings, _ timing: any TimingPort, waitsLong: Bool, send: @escaping (ServiceMessage, NodeID) -> Void
     ) {
         self.init(
             node: settings.node, peers: settings.peers, shardName: settings.shard.name,
-            requestTimeout: settings.cluster.requestTimeout + (waitsLong ? TurnQueue.waitTime : .zero), limits: settings.limits,
-            timing: timing, resendDelay: waitsLong ? TurnQueue.waitTime + .milliseconds(1000) : .milliseconds(1000),
+            requestTimeout: settings.cluster.requestTimeout + (waitsLong ? ShardLimits.longPollTime : .zero), limits: settings.limits,
+            timing: timing, resendDelay: waitsLong ? ShardLimits.longPollTime + .milliseconds(1000) : .milliseconds(1000),
             send: send)
     }
 }

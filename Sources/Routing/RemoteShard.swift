@@ -1,5 +1,6 @@
 package import KeyValue
 package import Paxos
+package import Replica
 import Sharding
 
 /// One shard on a node that has no replica of it. It finds the leader for this node's clients, and tells other nodes that there is nothing here.
@@ -46,47 +47,44 @@ package final class RemoteShard {
         case .outcome, .answer, .answerTooLarge:
             leader = node
             clients.received(message, from: node)
-        case .refused, .queryRefused: clients.received(message, from: node)
-        case .changes(let number, let changes): clients.heard(number, changes, from: node)
+        case .refused, .queryRefused, .changes: clients.received(message, from: node)
         case .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted: break
         }
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
-    /// This node has had a replica of the shard since, which takes everything else.
-    package func takeAnswer(_ message: ServiceMessage, from node: NodeID) { clients.received(message, from: node) }
+    /// Takes the answers to pending commands after this node has got a replica of the shard. That replica handles all other messages.
+    package func takeAnswer(_ message: ServiceMessage, from node: NodeID) {
+        if case .changes = message { return }
+        clients.received(message, from: node)
+    }
 
     package func woke() {
         armedAt = nil
         clients.tick()
-        endTurn()
+        endIteration()
     }
 
-    package func endTurn() {
+    package func endIteration() {
         let deadline = clients.deadline
         guard armedAt.map({ deadline < $0 }) ?? true else { return }
         armedAt = deadline
         timing.wake(at: deadline)
     }
 
-    package var load: ShardLoad {
-        ShardLoad(
-            proposals: 0, proposalBytes: 0, reads: 0, ledgerReads: 0, writes: clients.writeCount, queries: clients.queryCount,
-            localReads: 0,
-            handovers: 0, snapshots: 0, loopback: 0, group: .none)
-    }
+    package var load: ShardLoad { ShardLoad(of: clients) }
 }
 
 extension RemoteShard: CommandExecutor {
     /// The leader's answer is never older than one from a table here would be.
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         clients.execute(command, completion: completion)
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     package func reportChanges(_ isWanted: Bool) {
         clients.watchChanges(isWanted)
-        timing.requestTurn()
+        timing.requestIteration()
     }
 
     package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {

@@ -1,15 +1,7 @@
-package import KeyValue
+import KeyValue
 package import Paxos
+package import Replica
 package import Sharding
-
-/// One shard as a router sees it.
-package protocol CommandExecutor: AnyObject {
-    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void)
-    func reportChanges(_ isWanted: Bool)
-    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
-}
-
-extension ShardServer: CommandExecutor {}
 
 /// Time for commands that a router holds back.
 package struct RouterClock {

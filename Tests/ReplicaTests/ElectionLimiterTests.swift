@@ -2,8 +2,8 @@ import Paxos
 import Replica
 import Testing
 
-@Suite struct ElectionTurnsTests {
-    private let turns = ElectionTurns(candidatesMax: 2)
+@Suite struct ElectionLimiterTests {
+    private let turns = ElectionLimiter(candidatesMax: 2)
     private let other = NodeID(rawValue: 2)
 
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test func handoversBeginOneAfterTheOther() {
-        let turns = ElectionTurns()
+        let turns = ElectionLimiter()
         turns.handsOver(at: at(100))
         #expect(!turns.mayHandOver(at: at(109)) && turns.mayHandOver(at: at(110)))
     }

@@ -1,5 +1,6 @@
 import KeyValue
 import Paxos
+import Replica
 import Sharding
 
 /// A shard whose keys other shards have until they are moved (docs/protocol.md, "Moving keys"). This node does not know when that happens.

@@ -4,7 +4,7 @@ import Replica
 import Testing
 
 /// Who may take an element, of those who wait for one.
-@Suite struct TurnQueueTests {
+@Suite struct BlockedClientsTests {
     private final class Clients {
         let shard: LoneShard
         /// Who has been told that it is their turn, by the time at which they came.
@@ -67,7 +67,7 @@ import Testing
         clients.wait(1, for: "q")
         clients.shard.whileApplying = {
             clients.arrive(2, for: ["q"])
-            clients.shard.server.endTurn()
+            clients.shard.server.endIteration()
         }
         clients.run(.listPush, "q", numbers: [1, 0], items: "1")
         #expect(clients.told == [1])

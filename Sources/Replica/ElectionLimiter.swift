@@ -2,7 +2,7 @@ package import Paxos
 
 /// Which of a node's replicas may stand for election. A candidacy writes to the disks of several nodes. If those of a thousand groups began together, none
 /// would get its answers in time.
-package final class ElectionTurns {
+package final class ElectionLimiter {
     private let candidatesMax: Int
     private var candidateCount = 0
     /// When each other node was last elected by any group.

@@ -1,5 +1,6 @@
 package import KeyValue
 import Paxos
+import Replica
 import Sharding
 
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.

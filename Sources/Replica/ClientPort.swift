@@ -1,0 +1,31 @@
+package import KeyValue
+package import Paxos
+
+/// One shard, as the clients of this node see it.
+package protocol CommandExecutor: AnyObject {
+    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void)
+    func reportChanges(_ isWanted: Bool)
+    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
+}
+
+/// This node's client of a shard: it sends commands to the leader, retries, and answers each one once. `Routing` implements it.
+package protocol ClientPort: AnyObject {
+    /// The closure sends a message to any node, which may be this one.
+    typealias Factory = (ShardServer.Settings, any TimingPort, @escaping (ServiceMessage, NodeID) -> Void) -> any ClientPort
+
+    var peers: [NodeID] { get set }
+    /// Called for the changes that `watchChanges` has asked for. Nil if any key may have changed.
+    var onChanges: (KeyChanges?) -> Void { get set }
+    /// The next moment at which `tick` has something to do.
+    var deadline: Instant { get }
+    var writeCount: Int { get }
+    var queryCount: Int { get }
+
+    func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void)
+    func received(_ message: ServiceMessage, from node: NodeID)
+    /// Names the leader that this node's replica knows. If the replica is not a member, the client also asks the peers.
+    func leaderIs(_ leader: NodeID?, isNotMember: Bool)
+    /// Whether a peer has to report changed keys, because this node does not apply the shard's log.
+    func watchChanges(_ isWanted: Bool)
+    func tick()
+}

@@ -1,0 +1,45 @@
+package import KeyValue
+import Paxos
+
+package enum ServiceReply: Hashable, Sendable {
+    case outcome(Outcome)
+    case failed(ServiceFailure)
+
+    /// The answer to `Query.transfers`; nil if there is none. No keys have moved in a group that can't answer that query yet.
+    package var transfers: KeyTransfers? {
+        switch self {
+        case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
+        case .outcome: KeyTransfers()
+        case .failed(let failure): failure == .below(.replicatedSettings) ? KeyTransfers() : nil
+        }
+    }
+}
+
+/// Why there is no outcome. `isDefinite` says that the command has not been applied and never will be.
+package enum ServiceFailure: Hashable, Sendable {
+    /// No shard owns the key. The text names the shards and their ranges.
+    case noShard(String)
+    /// The keys of an atomic command lie in several shards.
+    case crossShard(String)
+    /// Nothing happened: no leader was reached in time.
+    case unavailable(String)
+    /// The command may have been applied: a leader received it, and no answer came in time.
+    case indeterminate(String)
+    /// Nothing happened: a limit has been reached.
+    case busy(String)
+    /// Nothing happened: the disks have no room.
+    case diskFull(String)
+    /// Nothing happened: the command, or the answer to a read, is larger than a message between nodes may be.
+    case tooLarge(String)
+    /// The table is older than a local read allows.
+    case stale(String)
+
+    package var isDefinite: Bool {
+        if case .indeterminate = self { false } else { true }
+    }
+
+    /// The group has not reached this level.
+    static func below(_ level: FeatureLevel) -> ServiceFailure {
+        .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")
+    }
+}
