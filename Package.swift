@@ -36,7 +36,7 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 
 let package = Package(
     name: "decree",
-    products: [.executable(name: "decree", targets: ["decree"]), .library(name: "Decree", targets: ["Decree"])]
+    products: [.executable(name: "decree", targets: ["DecreeCLI"]), .library(name: "Decree", targets: ["Decree"])]
         // For Benchmarks, which is a package of its own.
         + ["Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map { .library(name: $0, targets: [$0]) },
     dependencies: [
@@ -85,21 +85,26 @@ let package = Package(
             ]),
         library("HTTP", ["Sharding", "Sockets", nioCore, nioPosix, nioHTTP]),
         library("StatusPage", resources: [.embedInCode("files")]),
+        library("ClusterFile", ["Paxos", "KeyValue", "Sharding", "Gateway", yams]),
         library(
             "Node",
             [
                 "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage", "Sockets", "Transport", "Gateway",
-                "Encryption",
-                "Processes", "RESP", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops",
+                "Encryption", "Processes", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops", "ClusterFile",
+                nioCore, nioPosix, logging,
+            ]),
+        library(
+            "Operator",
+            [
+                "Paxos", "KeyValue", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
                 nioCore, nioPosix, nioSSL,
-                logging, yams,
             ]),
         // The only target with a public interface.
-        library("Decree", ["KeyValue", "Sharding", "Replica", "Gateway", "Node", logging, lifecycle]),
+        library("Decree", ["KeyValue", "Sharding", "Replica", "Gateway", "ClusterFile", "Node", logging, lifecycle]),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
         .systemLibrary(name: "CEpoll"),
         library("Bench", ["Randomness", "Processes", "CEpoll", collections, histogram]),
-        .executableTarget(name: "decree", dependencies: ["Node", "Bench", arguments], swiftSettings: strict),
+        .executableTarget(name: "DecreeCLI", dependencies: ["ClusterFile", "Node", "Operator", "Bench", arguments], swiftSettings: strict),
         library("Linearizability"),
         library("Fuzzing", ["Randomness"]),
         library("FaultVFS", ["Randomness", "CSQLite"]),
@@ -108,8 +113,7 @@ let package = Package(
             "Simulator",
             [
                 "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage", "FaultVFS",
-                "Linearizability",
-                "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node",
+                "Linearizability", "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node", "Operator",
                 nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
@@ -134,7 +138,9 @@ let package = Package(
                 nioPosix,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        tests("Node", ["Node", "Hashing", "KeyValue", "Sharding", "Paxos"]),
+        tests("ClusterFile", ["ClusterFile", "Sharding", "Paxos"]),
+        tests("Node", ["Node", "ClusterFile", "Sharding"]),
+        tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "KeyValue", "Sharding", "Paxos"]),
         tests("Decree", ["Decree", logging, lifecycle, signals]),
         tests("Bench", ["Randomness", "Bench"]),
         tests("Linearizability", ["Randomness", "Linearizability"]),

@@ -1,3 +1,4 @@
+import ClusterFile
 public import Logging
 import Node
 public import ServiceLifecycle

@@ -1,3 +1,4 @@
+package import ClusterFile
 import Logging
 
 /// One node as a process, from reading its configuration to its end.

@@ -1,13 +1,14 @@
+package import ClusterFile
 import Foundation
 import Sharding
 
 /// Finds the replicas in a node's directory.
-enum ReplicaPaths {
+package enum ReplicaPaths {
     /// One level deeper than the shards, so that no program or script takes the map for one of them.
-    static let mapFolder = ClusterDescription.mapName + "/replica"
+    package static let mapFolder = ClusterDescription.mapName + "/replica"
 
     /// Ascending. This includes replicas that have lost their ledger.
-    static func all(in directory: String) throws(ExitFailure) -> [String] {
+    package static func all(in directory: String) throws(ExitFailure) -> [String] {
         let names: [String]
         do {
             names = try FileManager.default.contentsOfDirectory(atPath: directory)
@@ -21,7 +22,7 @@ enum ReplicaPaths {
         return paths
     }
 
-    static func isReplica(_ directory: String) -> Bool {
+    package static func isReplica(_ directory: String) -> Bool {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         return names.contains { $0 == "ledger.sqlite" || $0.hasPrefix("table-") && $0.hasSuffix(".sqlite") }
     }

@@ -1,3 +1,4 @@
+package import ClusterFile
 import Encryption
 import Foundation
 import Gateway

@@ -1,3 +1,4 @@
+import ClusterFile
 import Node
 import Sharding
 import Testing

@@ -1,3 +1,5 @@
+import ClusterFile
+
 /// One thing that `decree check` has looked at, on one line.
 package struct CheckFinding: Hashable, Sendable, CustomStringConvertible {
     package enum Severity: Hashable, Sendable {

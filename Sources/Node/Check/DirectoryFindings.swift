@@ -1,3 +1,4 @@
+import ClusterFile
 import Glibc
 import Paxos
 import Sharding

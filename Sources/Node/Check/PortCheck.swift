@@ -1,16 +1,16 @@
 import Glibc
 import NIOCore
-import Sharding
+package import Sharding
 import Sockets
 
 /// Whether a server could have a port now. The port is bound for a moment, and nobody can connect to it meanwhile.
-enum PortCheck {
+package enum PortCheck {
     enum NetworkProtocol: String {
         case tcp = "TCP"
         case udp = "UDP"
     }
 
-    static func isFree(_ address: Address) -> Bool { problem(with: address, .tcp) == nil }
+    package static func isFree(_ address: Address) -> Bool { problem(with: address, .tcp) == nil }
 
     /// Why a node could not listen at `address`, for the end of a line. Nil if it could.
     static func problem(with address: Address, _ networkProtocol: NetworkProtocol) -> String? {

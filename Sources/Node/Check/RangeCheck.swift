@@ -1,23 +1,23 @@
 import KeyValue
-import Paxos
+package import Paxos
 import Replica
-import Sharding
-import Storage
+package import Sharding
+package import Storage
 
 /// Holds the ranges of a cluster file against what shards have stored, so that no file hides an acknowledged key (docs/protocol.md, "A shard's
 /// range").
-struct RangeCheck {
+package struct RangeCheck {
     private let cluster: ClusterDescription
     /// The shards that are to be here. Those without a value have no files yet.
     private let shards: [ShardID: StoredKeys?]
 
-    init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeys?]) {
+    package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeys?]) {
         self.cluster = cluster
         self.shards = shards
     }
 
     /// Throws if the file does not fit. Returns warnings for keys that an earlier release has hidden already, where no other file would show all keys.
-    func run() throws(StorageError) -> [String] {
+    package func run() throws(StorageError) -> [String] {
         var warnings: [String] = []
         for shard in cluster.shards {
             guard let stored = shards[shard.id] ?? nil else { continue }
@@ -29,7 +29,7 @@ struct RangeCheck {
     }
 
     /// For a new cluster. A node of a running one may have an older map, and learns of the other shards later.
-    func requireAllReceivers() throws(StorageError) {
+    package func requireAllReceivers() throws(StorageError) {
         for shard in cluster.shards {
             let moved = (shards[shard.id] ?? nil)?.transfers.all.first {
                 $0.receiver != nil && $0.stage > .copying && shard.keys.contains($0.keys.lower)

@@ -1,20 +1,27 @@
+package import ClusterFile
 import Foundation
 import Sharding
 
 /// What the cluster has agreed to be (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
-struct ClusterMap: Codable, Hashable, Sendable {
+package struct ClusterMap: Codable, Hashable, Sendable {
     /// Grows with each change of the rows.
-    var epoch: Int
-    var rows: ClusterRows
+    package var epoch: Int
+    package var rows: ClusterRows
     /// What `decree apply` has begun and not finished.
-    var change: String?
+    package var change: String?
 
     /// The map begins with the file of any node. The files of others may differ on purpose, so this epoch changes no node.
-    static let firstEpoch = 1
-}
+    package static let firstEpoch: Int = 1
+    package static let conflict: ExitFailure = .configuration(
+        "somebody else has changed the map meanwhile: see with decree apply --plan what your file would take back")
 
-extension ClusterMap {
-    init(json: String) throws(ExitFailure) {
+    package init(epoch: Int, rows: ClusterRows, change: String? = nil) {
+        self.epoch = epoch
+        self.rows = rows
+        self.change = change
+    }
+
+    package init(json: String) throws(ExitFailure) {
         guard let map = try? JSONDecoder().decode(ClusterMap.self, from: Data(json.utf8)), Self.firstEpoch..<1 << 53 ~= map.epoch else {
             throw .configuration("this is no map as DECREE MAP returns it: use decree apply")
         }
@@ -23,15 +30,15 @@ extension ClusterMap {
 }
 
 /// A node's copy of the map, from which it starts.
-struct MapCopy: Codable, Hashable, Sendable {
-    var map: ClusterMap
+package struct MapCopy: Codable, Hashable, Sendable {
+    package var map: ClusterMap
     /// The node's cluster file when it took the map. What differs from this later is an operator's edit.
     var file: ClusterRows
 
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/copy.json" }
 
     /// Nil if the node has none.
-    static func read(_ directory: String) throws(ExitFailure) -> MapCopy? {
+    package static func read(_ directory: String) throws(ExitFailure) -> MapCopy? {
         let path = path(directory)
         guard FileManager.default.fileExists(atPath: path) else { return nil }
         guard let data = FileManager.default.contents(atPath: path), let copy = try? JSONDecoder().decode(MapCopy.self, from: data) else {

@@ -1,3 +1,4 @@
+import ClusterFile
 import KeyValue
 import Replica
 import Routing
@@ -5,7 +6,7 @@ import Sharding
 import Storage
 
 /// What a cluster file would mean for a node: the answer to `DECREE MAP CHECK`.
-enum FileEffect: String {
+package enum FileEffect: String {
     case same, live, restart
 }
 
@@ -38,15 +39,12 @@ extension MapFollower {
         case ("TAKE", 2): return try await take(try ClusterMap(json: words[0]), try ParsedFile(text: words[1]))
         case ("FINISH", 1):
             let former = try await current()
-            guard String(former.epoch) == words[0] else { throw Self.overtaken }
+            guard String(former.epoch) == words[0] else { throw ClusterMap.conflict }
             if former.change != nil { try await replace(former, with: ClusterMap(epoch: former.epoch, rows: former.rows)) }
         default: throw .usage("write DECREE MAP [CHECK file | SET epoch map | TAKE map [file] | FINISH epoch], or use decree apply")
         }
         return .done
     }
-
-    static let overtaken = ExitFailure.configuration(
-        "somebody else has changed the map meanwhile: see with decree apply --plan what your file would take back")
 
     private func current() async throws(ExitFailure) -> ClusterMap {
         guard let map = try await table.read() else { throw .unavailable("the map has only just begun: try again") }
@@ -63,7 +61,7 @@ extension MapFollower {
         let former = try await current()
         // The answer to an earlier attempt may have been lost.
         if former.epoch == map.epoch, former.rows == map.rows { return }
-        guard String(former.epoch) == expected, map.epoch > former.epoch else { throw Self.overtaken }
+        guard String(former.epoch) == expected, map.epoch > former.epoch else { throw ClusterMap.conflict }
         // Other nodes may run with a map that this one has not seen yet.
         let isBehind = former.epoch > max(epoch, ClusterMap.firstEpoch)
         let known = if isBehind { try former.rows.cluster(source: "the map") } else { configuration.cluster }
@@ -72,12 +70,12 @@ extension MapFollower {
     }
 
     private func replace(_ former: ClusterMap, with map: ClusterMap) async throws(ExitFailure) {
-        guard try await table.replace(former, with: map) else { throw Self.overtaken }
+        guard try await table.replace(former, with: map) else { throw ClusterMap.conflict }
     }
 
     /// Stores the file that a map was made from, and starts again if the settings are new. The node does not need the file.
     private func take(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
-        guard map.epoch >= epoch else { throw Self.overtaken }
+        guard map.epoch >= epoch else { throw ClusterMap.conflict }
         guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }
         var (next, reply) = (try configuration.changed(to: file), AdministrationReply.done)
         if startAgain != nil, next.file.rows != file.rows {

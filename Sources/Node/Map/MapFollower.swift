@@ -1,3 +1,4 @@
+import ClusterFile
 import Logging
 import Replica
 import Sharding

@@ -11,6 +11,10 @@ final class Monitor {
     /// Asks the node's event loop for a report.
     typealias Collect = @Sendable () -> EventLoopFuture<NodeReport>
 
+    private struct PeerError: Error, CustomStringConvertible {
+        let description: String
+    }
+
     /// A node that takes longer than this is not healthy.
     private static let reportTime = TimeAmount.seconds(2)
     /// Whatever comes within this time gets the same report, so that many readers take no more of the node's time than one.
@@ -137,10 +141,12 @@ final class Monitor {
     private func ownDocument() -> EventLoopFuture<NodeDocument> { report().assumeIsolated().map { [self] in document($0) }.nonisolated() }
 
     private func document(of other: NodeDescription) -> EventLoopFuture<NodeDocument> {
-        guard let address = other.http else { return eventLoop.makeFailedFuture(QueryError("the cluster file gives it no http port")) }
+        guard let address = other.http else {
+            return eventLoop.makeFailedFuture(PeerError(description: "the cluster file gives it no http port"))
+        }
         return HTTPFetch.get("/node.json", from: address, within: Self.reportTime, on: eventLoop).flatMapThrowing { bytes in
             guard let document = try? JSONDecoder().decode(NodeDocument.self, from: Data(bytes)), document.status.node == other.name else {
-                throw QueryError("\(address) does not answer as this node does")
+                throw PeerError(description: "\(address) does not answer as this node does")
             }
             return document
         }
@@ -149,14 +155,8 @@ final class Monitor {
     private func drawn(_ documents: [Result<NodeDocument, any Error>]) -> ClusterPicture {
         var traffic: [String: NodeTraffic] = [:]
         let answers = zip(cluster.nodes, documents).map { node, result in
-            var answer = ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: node.client.description)
-            switch result {
-            case .success(let document):
-                answer.status = document.status
-                traffic[node.name] = document.traffic
-            case .failure(let error): answer.error = "\(error)"
-            }
-            return answer
+            traffic[node.name] = try? result.get().traffic
+            return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "\(node.client)", result.map(\.status))
         }
         return ClusterPicture(ClusterStatus(cluster: cluster.name, nodes: answers), seenFrom: node.name, silence: silence, traffic: traffic)
     }

@@ -1,3 +1,4 @@
+package import ClusterFile
 import Foundation
 import Logging
 import Sharding
@@ -55,7 +56,7 @@ package enum LogLine {
         return (try? encoder.encode(text)).map { PrintableText.json(String(decoding: $0, as: UTF8.self)) } ?? "\"\""
     }
 
-    static func time() -> String {
+    package static func time() -> String {
         let now = WallClock.microseconds()
         var seconds = time_t(now / 1_000_000)
         var parts = tm()

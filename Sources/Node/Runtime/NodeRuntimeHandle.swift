@@ -1,9 +1,10 @@
+import ClusterFile
 import Gateway
 import KeyValue
+import Logging
 import Loops
 import NIOCore
 import NIOPosix
-import Logging
 import Paxos
 import Replica
 import Sharding

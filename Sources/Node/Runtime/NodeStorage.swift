@@ -1,11 +1,12 @@
+package import ClusterFile
 import Dispatch
 import Foundation
 import Logging
 import Measurements
 import Paxos
 import Replica
-import Sharding
-import Storage
+package import Sharding
+package import Storage
 import Synchronization
 
 /// A node's open directory: its lock, and its replicas, each by its ordinal in `NodeGroups`.
@@ -250,13 +251,13 @@ extension ShardLimits {
 }
 
 extension ReplicaOwner {
-    init(_ cluster: ClusterDescription, _ node: NodeDescription, _ shard: ShardDescription) {
+    package init(_ cluster: ClusterDescription, _ node: NodeDescription, _ shard: ShardDescription) {
         self.init(cluster: cluster.name, nodeName: node.name, node: node.id, shardName: shard.name, shard: shard.id)
     }
 }
 
 extension ExitFailure {
-    init(_ error: StorageError) {
+    package init(_ error: StorageError) {
         switch error.kind {
         case .foreign: self = .configuration(error.description)
         case .inUse, .busy: self = .unavailable(error.description)

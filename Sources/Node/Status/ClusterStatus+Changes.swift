@@ -14,20 +14,15 @@ extension ClusterStatus {
     }
 
     /// Within an epoch, a finished change is the newer state.
-    var newestMap: StatusDocument.Map? {
+    package var newestMap: StatusDocument.Map? {
         nodes.compactMap { $0.status?.map }.max { ($0.epoch, $0.change == nil ? 1 : 0) < ($1.epoch, $1.change == nil ? 1 : 0) }
     }
 
-    var mapVoters: [String] { nodes.compactMap { $0.status?.map?.replica }.max { $0.configuration < $1.configuration }?.voters ?? [] }
-
-    var mapLine: String? {
-        guard let map = newestMap else { return nil }
-        guard !mapVoters.isEmpty else { return "map: begins once all nodes run this release and reach each other" }
-        let leader = withMap.leader(of: ClusterDescription.mapName).map { ", led by \($0)" } ?? ""
-        return "map: epoch \(map.epoch), on \(mapVoters.joined(separator: ", "))\(leader)"
+    package var mapVoters: [String] {
+        nodes.compactMap { $0.status?.map?.replica }.max { $0.configuration < $1.configuration }?.voters ?? []
     }
 
-    var findingsOfChanges: [ClusterFinding] {
+    package var findingsOfChanges: [ClusterFinding] {
         guard let map = newestMap else { return [] }
         var steps = newestShards.indices.flatMap { row($0).steps }
         if steps.count > Self.stepsShownMax { steps[Self.stepsShownMax...] = ["\(steps.count - Self.stepsShownMax) more"] }

@@ -1,3 +1,5 @@
+import Paxos
+
 /// A node's report about itself, its replicas and its peers. It is the answer to `DECREE STATUS`, as JSON. Fields are only ever added.
 package struct StatusDocument: Codable, Hashable, Sendable {
     package var version: String
@@ -117,7 +119,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         /// How many keys this leader has copied.
         package var copiedCount: Int
 
-        static let finished = "finished"
+        package static let finished = "finished"
     }
 
     package struct GroupMember: Codable, Hashable, Sendable {
@@ -125,6 +127,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var incarnation: String
         /// False for a learner.
         package var isVoter: Bool
+
+        package var isWitness: Bool { UInt64(incarnation, radix: 16).map { Incarnation(rawValue: $0).isWitness } ?? false }
     }
 
     package struct Fetching: Codable, Hashable, Sendable {
@@ -215,5 +219,6 @@ extension StatusDocument.Shard {
     /// The role where a node has no replica of the shard.
     static let withoutReplica = "none"
 
-    var hasReplica: Bool { role != Self.withoutReplica }
+    package var hasReplica: Bool { role != Self.withoutReplica }
+    package var hasKeys: Bool { hasReplica && isWitness != true }
 }

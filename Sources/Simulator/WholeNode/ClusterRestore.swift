@@ -1,6 +1,6 @@
 import FaultVFS
 import KeyValue
-import Node
+import Operator
 import Paxos
 import RESP
 import Replica

@@ -1,5 +1,6 @@
 import KeyValue
 import Node
+import Operator
 import Paxos
 import RESP
 import Replica

@@ -1,0 +1,120 @@
+package import Sharding
+import Yams
+
+/// A cluster file without `tls` and users, as rows of text. Values stay YAML, so the rows carry every field that a cluster file may have.
+///
+///     nodes            dc1 dc2 dc3
+///     nodes/dc1        { datacenter: A, peer: h:7101, client: h:7001 }
+///     shards           shard1
+///     shards/shard1    { keys: "a*", leader: dc1 }
+///     settings         cluster reads
+///     settings/reads   quorum
+package struct ClusterRows: Hashable, Sendable {
+    package private(set) var values: [String: String]
+
+    /// The rows that name the others. Their order numbers the nodes and places the replicas.
+    package static let lists = ["settings", "nodes", "shards"]
+    private static let localFields = ["tls", "users", "users-file"]
+
+    package init(values: [String: String]) { self.values = values }
+
+    /// `ClusterFile.parse` has accepted the text.
+    package init(text: String) {
+        values = [:]
+        var settings: [(name: String, value: Yams.Node)] = []
+        for field in Self.fields(try? Yams.compose(yaml: text)) where !Self.localFields.contains(field.name) {
+            if Self.lists.contains(field.name) { set(field.name, Self.fields(field.value)) } else { settings.append(field) }
+        }
+        set("settings", settings.sorted { $0.name < $1.name })
+    }
+
+    /// As a cluster file.
+    package var text: String {
+        func lines(_ list: String, indent: String) -> String {
+            names(list).map { "\(indent)\($0): \(values["\(list)/\($0)"] ?? "")\n" }.joined()
+        }
+        return lines("settings", indent: "") + "nodes:\n" + lines("nodes", indent: "  ") + "shards:\n" + lines("shards", indent: "  ")
+    }
+
+    /// The same with the `tls` and the users of another file.
+    package func text(withAccessOf file: String) -> String {
+        let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.localFields.contains($0.name) }
+        return text + local.map { "\($0.name): \(Self.line($0.value))\n" }.joined()
+    }
+
+    /// `source` is the name that errors use.
+    package func cluster(source: String) throws(ExitFailure) -> ClusterDescription {
+        let cluster: ClusterDescription
+        do { cluster = try ClusterFile.parse(text, file: source) } catch { throw .configuration("\(source): \(error.text)") }
+        guard ClusterRows(text: text) == self else { throw .configuration("\(source) has rows that no map may have: use decree apply") }
+        return cluster
+    }
+
+    /// Each as `name: value`.
+    package func fields(ofShard name: String) -> [String] {
+        Self.fields(try? Yams.compose(yaml: values["shards/\(name)"] ?? "")).map { "\($0.name): \(Self.line($0.value))" }
+    }
+
+    /// The rows that the lists name.
+    package var listedKeys: [String] { Self.lists.flatMap { list in names(list).map { "\(list)/\($0)" } } }
+
+    /// The listed rows that are new, changed or gone.
+    package func keys(changedSince former: ClusterRows) -> [String] {
+        listedKeys.filter { values[$0] != former.values[$0] } + former.listedKeys.filter { values[$0] == nil }
+    }
+
+    /// These rows, with the edits that have made `edited` of `original`.
+    package func applyingEdits(from original: ClusterRows, to edited: ClusterRows) -> ClusterRows {
+        var result = self
+        for key in edited.keys(changedSince: original) { result.values[key] = edited.values[key] }
+        for list in Self.lists {
+            let (own, other) = (names(list), edited.names(list))
+            let takesOrder = other != original.names(list) && Set(other).isSuperset(of: own)
+            let all = (takesOrder ? other : own + other.filter { !own.contains($0) }).filter { result.values["\(list)/\($0)"] != nil }
+            result.values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")
+        }
+        return result
+    }
+
+    /// These rows, with all in which the two others agree.
+    package func taking(commonOf one: ClusterRows, _ other: ClusterRows) -> ClusterRows {
+        var common = one
+        for key in one.keys(changedSince: other) { common.values[key] = values[key] }
+        return applyingEdits(from: self, to: common)
+    }
+
+    private func names(_ list: String) -> [String] { values[list]?.split(separator: " ").map(String.init) ?? [] }
+
+    private mutating func set(_ list: String, _ fields: [(name: String, value: Yams.Node)]) {
+        values[list] = fields.map(\.name).joined(separator: " ")
+        for (name, value) in fields { values["\(list)/\(name)"] = Self.line(value) }
+    }
+
+    private static func fields(_ node: Yams.Node?) -> [(name: String, value: Yams.Node)] {
+        node?.mapping?.map { (name: $0.key.scalar?.string ?? "", value: $0.value) } ?? []
+    }
+
+    private static func line(_ node: Yams.Node) -> String {
+        if let text = node.scalar?.string { return quotedIfNeeded(text) }
+        if let items = node.sequence { return "[" + items.map(line).joined(separator: ", ") + "]" }
+        return "{ " + fields(node).map { "\($0.name): \(line($0.value))" }.joined(separator: ", ") + " }"
+    }
+
+    private static func quotedIfNeeded(_ text: String) -> String {
+        func isWord(_ character: Character?) -> Bool { character.map { $0.isASCII && ($0.isLetter || $0.isNumber) } ?? false }
+        if isWord(text.first), isWord(text.last), text.allSatisfy({ isWord($0) || "-_.:".contains($0) }) { return text }
+        let characters = text.unicodeScalars.map { scalar -> String in
+            if scalar == "\"" || scalar == "\\" { return "\\" + String(scalar) }
+            if scalar == "\n" { return "\\n" }
+            if 0x20...0x7E ~= scalar.value || scalar.properties.isAlphabetic { return String(scalar) }
+            let digits = String(scalar.value, radix: 16)
+            return "\\U" + String(repeating: "0", count: 8 - digits.count) + digits
+        }
+        return "\"" + characters.joined() + "\""
+    }
+}
+
+extension ClusterRows: Codable {
+    package init(from decoder: any Decoder) throws { values = try [String: String](from: decoder) }
+    package func encode(to encoder: any Encoder) throws { try values.encode(to: encoder) }
+}

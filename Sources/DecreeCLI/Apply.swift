@@ -1,0 +1,31 @@
+import ArgumentParser
+import Operator
+
+struct Apply: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Change a running cluster to what the cluster file says.",
+        discussion: """
+            The command writes the file into the map, splits shards, and moves replicas and leaders. It first prints what it is going to do. It can be \
+            interrupted at any time, and run again from anywhere.
+            """)
+
+    @Option(help: "The cluster file.", completion: .file())
+    var config: String
+
+    @Flag(help: "Only print what would happen.")
+    var plan = false
+
+    @Option(help: ArgumentHelp("How long a move may stand still.", valueName: "seconds"))
+    var wait = 60
+
+    @Option(help: "Refuse if the map has changed since this epoch, which --plan shows.")
+    var epoch: Int?
+
+    @OptionGroup var login: Login
+
+    func run() throws {
+        var change = try ClusterChange(
+            configurationPath: config, access: login.access(endpoint: ""), epoch: epoch, waitSeconds: wait, say: printNow)
+        if try change.showPlan(), !plan { try change.run() }
+    }
+}

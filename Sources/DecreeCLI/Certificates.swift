@@ -1,0 +1,32 @@
+import ArgumentParser
+import Operator
+
+struct Certificates: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Make the certificates with which a cluster encrypts its connections.",
+        discussion: """
+            The folder gets an authority, and a certificate and key for each node. Run it again to renew them: nodes read changed files \
+            by themselves.
+            """)
+
+    @Option(help: "The cluster file.")
+    var config: String
+
+    @Option(help: ArgumentHelp("The folder for the files.", valueName: "directory"))
+    var out = "certificates"
+
+    @Option(help: ArgumentHelp("How long the certificates are valid.", valueName: "days"))
+    var days = 825
+
+    @Option(help: ArgumentHelp("Make one for a client of this name instead.", valueName: "name"))
+    var client: String?
+
+    func validate() throws {
+        guard 1...3650 ~= days else { throw ValidationError("--days goes from 1 to 3650") }
+        guard client.map({ !$0.isEmpty && !$0.contains("/") && !$0.hasPrefix(".") }) ?? true else {
+            throw ValidationError("--client takes a name that a file can have")
+        }
+    }
+
+    func run() throws { try CertificateFolder(out, days: days, say: printNow).fill(configurationPath: config, client: client) }
+}

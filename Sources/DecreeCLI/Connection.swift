@@ -1,0 +1,50 @@
+import ArgumentParser
+import ClusterFile
+import Foundation
+import Operator
+
+/// How a command reaches a running cluster.
+struct Connection: ParsableArguments {
+    @Option(help: ArgumentHelp("The client address of any node.", valueName: "host:port"))
+    var endpoint = "127.0.0.1:7001"
+
+    @OptionGroup var login: Login
+
+    var access: NodeAccess { get throws(ExitFailure) { try login.access(endpoint: endpoint) } }
+}
+
+/// As whom a command asks.
+struct Login: ParsableArguments {
+    @Option(help: ArgumentHelp("Who asks, where the cluster has users. The password comes from DECREE_PASSWORD.", valueName: "name"))
+    var user: String?
+
+    @OptionGroup var encryption: TLSOptions
+
+    func access(endpoint: String) throws(ExitFailure) -> NodeAccess {
+        let password = ProcessInfo.processInfo.environment["DECREE_PASSWORD"]
+        return try encryption.access(endpoint: endpoint, user: user, password: password ?? (user == nil ? nil : ""))
+    }
+}
+
+/// What a command needs where the cluster encrypts.
+struct TLSOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The authority's certificate, where the cluster encrypts.", valueName: "authority.pem"))
+    var tls: String?
+
+    @Option(help: ArgumentHelp("The client's own certificate, where the cluster has clients: certified.", valueName: "name.pem"))
+    var certificate: String?
+
+    @Option(help: ArgumentHelp("Its private key. By default name.key beside it, or else the same file.", valueName: "name.key"))
+    var key: String?
+
+    func validate() throws {
+        guard certificate == nil || tls != nil else { throw ValidationError("--certificate needs --tls with the authority's certificate") }
+        guard key == nil || certificate != nil else { throw ValidationError("--key needs --certificate") }
+    }
+
+    func access(endpoint: String, user: String? = nil, password: String? = nil) throws(ExitFailure) -> NodeAccess {
+        var own: ClientCertificate?
+        if let certificate { own = try ClientCertificate(path: certificate, keyPath: key) }
+        return NodeAccess(endpoint: endpoint, user: user, password: password, authorityPath: tls, certificate: own)
+    }
+}

@@ -1,0 +1,39 @@
+import ArgumentParser
+import ClusterFile
+import Foundation
+import Node
+
+@main
+struct Decree: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "decree",
+        abstract: "A durable, sharded, geo-replicated key-value store that speaks the Redis protocol.",
+        discussion: "To see it work: decree demo",
+        version: "decree \(Version.text)",
+        subcommands: [
+            Serve.self, Demo.self, Status.self, Apply.self, Balance.self, Replace.self, Trust.self, Backup.self, Restore.self, Verify.self,
+            Inspect.self,
+            Check.self, Certificates.self,
+            BenchCommand.self,
+        ]
+    )
+
+    /// A command that fails prints the reason on one line, and exits with one of the codes of sysexits.h.
+    static func main() async {
+        Surroundings.openStandardStreams()
+        do {
+            var command = try parseAsRoot()
+            if var command = command as? any AsyncParsableCommand {
+                try await command.run()
+            } else {
+                try command.run()
+            }
+        } catch let failure as ExitFailure {
+            LineOutput.standardError.write(LogLine.of(failure))
+            LineOutput.standardError.flush()
+            Foundation.exit(failure.code)
+        } catch {
+            exit(withError: error)
+        }
+    }
+}

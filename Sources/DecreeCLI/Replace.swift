@@ -1,0 +1,24 @@
+import ArgumentParser
+import Operator
+
+struct Replace: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Give a node that has lost its directory its place in every shard back.",
+        discussion: """
+            Start the node with an empty directory first. Through the log it becomes a learner, catches up by snapshot, and then votes; \
+            the other nodes go on meanwhile.
+            """)
+
+    @OptionGroup var connection: Connection
+
+    @Option(help: "The name of the node in the cluster file.")
+    var node: String
+
+    @Option(help: ArgumentHelp("How long to wait until it votes.", valueName: "seconds"))
+    var wait = 60
+
+    func run() throws {
+        var replacement = try Replacement(access: connection.access, node: node, waitSeconds: wait, say: printNow)
+        try replacement.run()
+    }
+}

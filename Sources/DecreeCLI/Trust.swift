@@ -1,0 +1,21 @@
+import ArgumentParser
+import Operator
+
+struct Trust: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Say which node's table is right, where tables differ and no majority has the same.",
+        discussion: """
+            decree status names them. Compare the keys with sqlite3, in each node's table, before you decide: the others' tables are \
+            given up, and made again from the right one.
+            """)
+
+    @OptionGroup var connection: Connection
+
+    @Option(help: "The name of the node whose table is right.")
+    var node: String
+
+    @Option(help: ArgumentHelp("Only this shard; without it all whose tables differ.", valueName: "name"))
+    var shard: String?
+
+    func run() throws { try TableTrust(access: connection.access, node: node, shard: shard).run(say: printNow) }
+}

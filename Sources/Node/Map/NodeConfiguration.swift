@@ -1,0 +1,74 @@
+import ClusterFile
+import Sharding
+
+/// What a node runs with: its copy of the map, the edits of its cluster file since then, and that file's `tls` and users.
+struct NodeConfiguration: Sendable {
+    let path: String
+    let directory: String
+    var file: ParsedFile
+    var copy: MapCopy?
+    private(set) var rows: ClusterRows
+    private(set) var cluster: ClusterDescription
+    private(set) var node: NodeDescription
+
+    init(path: String, nodeName: String, directory: String) throws(ExitFailure) {
+        self.path = path
+        self.directory = directory
+        file = try ParsedFile(path: path)
+        copy = try MapCopy.read(directory)
+        rows = file.rows
+        cluster = file.cluster
+        if let copy, copy.map.epoch > ClusterMap.firstEpoch {
+            rows = copy.map.rows.applyingEdits(from: copy.file, to: file.rows)
+            cluster = try rows.cluster(source: "\(MapCopy.path(directory)) with the edits of \(path)").withAccess(of: file.cluster)
+        }
+        node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
+    }
+
+    /// For `DECREE CONFIG`.
+    var text: String { rows == file.rows ? file.text : rows.text(withAccessOf: file.text) }
+
+    /// What this node writes into an empty map. A map that was lost goes on from a copy.
+    var firstMap: ClusterMap {
+        if let map = copy?.map, map.epoch > ClusterMap.firstEpoch { map } else { ClusterMap(epoch: ClusterMap.firstEpoch, rows: rows) }
+    }
+
+    /// The same with other rows, and with the file as it is on the disk now. Throws if the running node can't go on with them.
+    func changed(to rows: ClusterRows) throws(ExitFailure) -> NodeConfiguration {
+        var next = self
+        next.rows = rows
+        next.file = (try? ParsedFile(path: path)) ?? file
+        next.cluster = try rows.cluster(source: "the map").withAccess(of: next.file.cluster)
+        if let obstacle = cluster.obstacle(to: next.cluster) { throw .configuration(obstacle) }
+        guard let own = next.cluster.node(node.id) else { throw .configuration("\(node.name) has been removed: stop that node") }
+        next.node = own
+        for (address, networkProtocol) in next.ports {
+            // A port that the node holds itself is in use. Only the host can be tried then.
+            let isHeld = ports.contains { $0.address.port == address.port && $0.networkProtocol == networkProtocol }
+            if isHeld, ports.contains(where: { $0.address == address }) { continue }
+            guard let problem = PortCheck.problem(with: isHeld ? Address(host: address.host, port: 0) : address, networkProtocol) else {
+                continue
+            }
+            throw .configuration(
+                "\(address) can't be opened: \(problem); name another address, or stop the node if it moves to another machine")
+        }
+        return next
+    }
+
+    /// The same for a file that a client has sent.
+    func changed(to sent: ParsedFile) throws(ExitFailure) -> NodeConfiguration {
+        let next = try changed(to: sent.rows)
+        // A client must not choose which files of this machine the node reads, or who gets in. The file on the disk counts, since users
+        // may have been changed there after the start.
+        guard try ParsedFile(path: path).cluster.hasAccess(of: sent.cluster) else {
+            throw .configuration("tls and users change only on the node's own machine: put the new file at \(path) there, and try again")
+        }
+        _ = try AccessFiles.read(path, next.cluster, next.node)
+        return next
+    }
+
+    private var ports: [(address: Address, networkProtocol: PortCheck.NetworkProtocol)] {
+        let peer = node.listening(for: node.peer)
+        return [(node.listening(for: node.client), .tcp), (peer, .tcp)] + (cluster.settings.transport == .udp ? [(peer, .udp)] : [])
+    }
+}

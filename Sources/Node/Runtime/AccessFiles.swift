@@ -1,0 +1,111 @@
+import ClusterFile
+import Encryption
+import Foundation
+import Gateway
+import Sharding
+
+/// The files that say who gets in: certificates, and users. The node notices when they change.
+struct AccessFiles: Sendable {
+    let encryption: Encryption?
+    private let configurationPath: String
+
+    init(configurationPath: String, cluster: ClusterDescription, node: String) throws(ConfigurationProblem) {
+        self.configurationPath = configurationPath
+        guard let settings = cluster.encryption else {
+            encryption = nil
+            return
+        }
+        let folder = Self.path(settings.folder, besides: configurationPath)
+        do throws(EncryptionProblem) { encryption = try Encryption(settings, folder: folder, node: node) } catch {
+            throw ConfigurationProblem(file: configurationPath, line: nil, text: "tls: \(error)")
+        }
+    }
+
+    /// The files of a node, and the users that they let in. What is wrong with them ends the command.
+    static func read(
+        _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription
+    ) throws(ExitFailure) -> (files: AccessFiles, users: Users) {
+        do throws(ConfigurationProblem) {
+            let files = try AccessFiles(configurationPath: configurationPath, cluster: cluster, node: node.name)
+            return (files, try files.users(cluster))
+        } catch { throw .configuration("\(error)") }
+    }
+
+    /// What it means that a cluster has no users.
+    static func openText(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
+
+    /// A path in the cluster file counts from that file's folder.
+    private static func path(_ path: String, besides configurationPath: String) -> String {
+        URL(fileURLWithPath: path, relativeTo: URL(fileURLWithPath: configurationPath).deletingLastPathComponent()).path
+    }
+
+    func users(_ cluster: ClusterDescription) throws(ConfigurationProblem) -> Users {
+        switch cluster.users {
+        case nil: return .everybody
+        case .text(let text, let firstLine): return try Self.users(text, file: configurationPath, firstLine: firstLine)
+        case .file(let name):
+            let path = Self.path(name, besides: configurationPath)
+            return try Self.users(try FileText.read(path), file: path, firstLine: 1)
+        }
+    }
+
+    private static func users(_ text: String, file: String, firstLine: Int) throws(ConfigurationProblem) -> Users {
+        do throws(UsersProblem) { return try Users(text: text) } catch {
+            throw ConfigurationProblem(file: file, line: firstLine + error.line - 1, text: error.text)
+        }
+    }
+
+    // MARK: - Changes
+
+    /// What a change has led to.
+    enum Change: Sendable {
+        case users(Users)
+        case certificates
+        case problem(String)
+    }
+
+    /// Looks every second whether the files have changed. Ends when the task is cancelled. What can't be read leaves things as they were.
+    func watch(_ changed: @Sendable (Change) async -> Void) async {
+        var cluster = try? ClusterFile.load(path: configurationPath)
+        var userStamps = stamps(ofUsers: cluster)
+        var certificateStamps = (encryption?.paths ?? []).map(FileStamp.init)
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            let stamps = (encryption?.paths ?? []).map(FileStamp.init)
+            if stamps != certificateStamps, let encryption {
+                certificateStamps = stamps
+                do throws(EncryptionProblem) {
+                    try encryption.readAgain()
+                    await changed(.certificates)
+                } catch { await changed(.problem("the certificates stay as they were: \(error)")) }
+            }
+            guard self.stamps(ofUsers: cluster) != userStamps else { continue }
+            do throws(ConfigurationProblem) {
+                let new = try ClusterFile.load(path: configurationPath)
+                let users = try users(new)
+                cluster = new
+                await changed(.users(users))
+            } catch { await changed(.problem("the users stay as they were: \(error)")) }
+            userStamps = self.stamps(ofUsers: cluster)
+        }
+    }
+
+    private func stamps(ofUsers cluster: ClusterDescription?) -> [FileStamp] {
+        var paths = [configurationPath]
+        if case .file(let name)? = cluster?.users { paths.append(Self.path(name, besides: configurationPath)) }
+        return paths.map(FileStamp.init)
+    }
+}
+
+/// Tells whether a file is another one than before, or has been written to.
+private struct FileStamp: Hashable {
+    private let numbers: [Int]
+
+    init(_ path: String) {
+        var status = stat()
+        guard stat(path, &status) == 0 else {
+            numbers = []
+            return
+        }
+        numbers = [Int(status.st_ino), Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec]
+    }
+}

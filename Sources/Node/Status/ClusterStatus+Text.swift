@@ -1,0 +1,54 @@
+/// The wording that `decree status` and the status page share.
+extension ClusterStatus {
+    /// Lines about a node's replica of a shard. The first says what it does.
+    package func cell(_ node: Answer, _ name: String) -> [String] {
+        guard let shard = node.status?.shards.first(where: { $0.name == name }), shard.hasReplica else {
+            return [node.status == nil ? "down" : "no replica", "", "", ""]
+        }
+        let lag = chosenMax(name) - min(shard.appliedUpTo, chosenMax(name))
+        let role =
+            switch shard.role {
+            case "leader": "★ leader" + (shard.isHandingOver ? ", hands over" : "")
+            case "unborn": "waits for \(shard.waitingFor.joined(separator: ", "))"
+            case "stranger" where shard.olderCopy != nil: "older copy: does not vote"
+            case "stranger": hasPlace(node.name, name) ? "stranger: does not vote" : "spare: does not vote"
+            default: isLearner(node.name, shard) ? "learner" : shard.hasKeys ? shard.role : "witness"
+            }
+        let marks = [shard.fetching.map(text), shard.hasRoom == false ? "no room" : nil].compactMap { $0 }
+        let lines = [
+            ([role] + marks).joined(separator: ", "), "ballot \(shard.promised.round).\(shard.promised.node)",
+            "applied \(shard.appliedUpTo)" + (lag > 0 ? ", lag \(lag)" : ""),
+        ]
+        return lines + [""]
+    }
+
+    private func isLearner(_ node: String, _ shard: StatusDocument.Shard) -> Bool {
+        shard.members?.contains { $0.node == node && !$0.isVoter } ?? false
+    }
+
+    private func text(_ fetching: StatusDocument.Fetching) -> String {
+        guard fetching.byteCount > 0 else { return "waits for a snapshot" }
+        return "fetches a snapshot \(100 * fetching.storedBytes / fetching.byteCount) %"
+    }
+
+    /// How the node reaches its peer, and which ways fail although another one works.
+    package func text(_ peer: StatusDocument.Peer) -> String {
+        let isSilent = peer.hearsByUDP != true && peer.hearsByTCP != true
+        guard peer.path != "down" || !isSilent else { return "\(peer.node) down" }
+        let missing = [
+            missing("UDP", peer.node, isHeard: peer.hearsByUDP, isReached: peer.reachesByUDP),
+            missing("TCP", peer.node, isHeard: peer.hearsByTCP, isReached: peer.reachesByTCP),
+        ]
+        let path = peer.path == "down" ? peer.path : peer.path.uppercased()
+        return (["\(peer.node) \(path)"] + missing.compactMap { $0 }).joined(separator: ", ")
+    }
+
+    private func missing(_ name: String, _ peer: String, isHeard: Bool?, isReached: Bool?) -> String? {
+        switch (isHeard ?? true, isReached ?? true) {
+        case (true, true): nil
+        case (false, true): "no \(name) from \(peer)"
+        case (true, false): "no \(name) to \(peer)"
+        case (false, false): "no \(name)"
+        }
+    }
+}

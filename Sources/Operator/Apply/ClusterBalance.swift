@@ -1,0 +1,162 @@
+package import ClusterFile
+package import Node
+import RESP
+package import Sharding
+
+/// `decree balance`: what to change in the cluster file so that its nodes have about the same to do. It depends only on the file and on what the nodes
+/// report, and changes nothing.
+package struct ClusterBalance: Hashable, Sendable {
+    package enum Advice: Hashable, Sendable {
+        case nodes(shard: String, [String])
+        case leader(shard: String, String)
+        /// The shard is far larger than others.
+        case split(shard: String, byteCount: UInt64)
+    }
+
+    package private(set) var advice: [Advice] = []
+    private let cluster: ClusterDescription
+
+    /// A smaller shard is not worth a split.
+    private static let splitBytesMin: UInt64 = 1 << 30
+
+    package init(_ cluster: ClusterDescription, _ status: ClusterStatus) {
+        self.cluster = cluster
+        let places = balancedReplicas()
+        balanceLeaders(places, status)
+        findLargeShards(status)
+    }
+
+    // MARK: Replicas
+
+    /// Moves replicas from the node with the most to the one with the fewest, as long as that makes a difference. A shard stays in as many datacenters as
+    /// before. Shards with a replica on every node, or with witnesses, are left alone.
+    private mutating func balancedReplicas() -> [[String]] {
+        var places = cluster.shards.map { shard in
+            cluster.nodes(of: shard).filter { !shard.witnesses.contains($0) }.compactMap { cluster.node($0)?.name }
+        }
+        let before = places
+        while let (ordinal, from, to) = nextMove(places) {
+            places[ordinal] = places[ordinal].map { $0 == from ? to : $0 }
+        }
+        for (ordinal, shard) in cluster.shards.enumerated() where places[ordinal] != before[ordinal] {
+            places[ordinal] = cluster.nodes.map(\.name).filter(places[ordinal].contains)
+            advice.append(.nodes(shard: shard.name, places[ordinal]))
+        }
+        return places
+    }
+
+    private func nextMove(_ places: [[String]]) -> (ordinal: Int, from: String, to: String)? {
+        let counts = cluster.nodes.map { node in (name: node.name, count: places.count { $0.contains(node.name) }) }
+        for from in counts.sorted(by: { $0.count > $1.count }) {
+            for to in counts.sorted(by: { $0.count < $1.count }) where from.count - to.count > 1 {
+                let ordinal = places.indices.first { ordinal in
+                    guard cluster.shards[ordinal].witnesses.isEmpty else { return false }
+                    guard cluster.shards[ordinal].nodes != nil, places[ordinal].contains(from.name), !places[ordinal].contains(to.name)
+                    else {
+                        return false
+                    }
+                    return datacenterCount(places[ordinal].map { $0 == from.name ? to.name : $0 }) >= datacenterCount(places[ordinal])
+                }
+                if let ordinal { return (ordinal, from.name, to.name) }
+            }
+        }
+        return nil
+    }
+
+    private func datacenterCount(_ nodes: [String]) -> Int { Set(nodes.compactMap { cluster.node(named: $0)?.datacenter }).count }
+
+    // MARK: Leaders and sizes
+
+    private mutating func balanceLeaders(_ places: [[String]], _ status: ClusterStatus) {
+        let present = cluster.shards.map { shard in
+            shard.preferredLeader.flatMap { cluster.node($0)?.name } ?? status.leader(of: shard.name)
+        }
+        var leaders = zip(present, places).map { leader, nodes in leader.flatMap { nodes.contains($0) ? $0 : nil } ?? nodes.first ?? "" }
+        func count(_ node: String) -> Int { leaders.count { $0 == node } }
+        while let (ordinal, node) = places.indices.lazy.compactMap({ ordinal -> (Int, String)? in
+            guard let least = places[ordinal].min(by: { count($0) < count($1) }), count(leaders[ordinal]) - count(least) > 1 else {
+                return nil
+            }
+            return (ordinal, least)
+        }).first {
+            leaders[ordinal] = node
+        }
+        for (ordinal, shard) in cluster.shards.enumerated() where leaders[ordinal] != present[ordinal] && !leaders[ordinal].isEmpty {
+            advice.append(.leader(shard: shard.name, leaders[ordinal]))
+        }
+    }
+
+    private mutating func findLargeShards(_ status: ClusterStatus) {
+        let sizes = cluster.shards.map { shard in
+            status.leader(of: shard.name).flatMap { status.replica(of: shard.name, on: $0)?.fileBytes } ?? 0
+        }
+        let usual = sizes.sorted()[sizes.count / 2]
+        for (shard, size) in zip(cluster.shards, sizes) where size >= Self.splitBytesMin && (size >= 2 * usual || sizes.count < 3) {
+            advice.append(.split(shard: shard.name, byteCount: size))
+        }
+    }
+}
+
+extension ClusterBalance.Advice: CustomStringConvertible {
+    /// As the cluster file has it, where it is a field.
+    package var description: String {
+        switch self {
+        case .nodes(let shard, let nodes): "\(shard): nodes: [\(nodes.joined(separator: ", "))]"
+        case .leader(let shard, let node): "\(shard): leader: \(node)"
+        case .split(let shard, let byteCount):
+            "\(shard): split it, it has \(byteCount >> 20) MiB: see \"Splitting a shard\" in docs/running.md"
+        }
+    }
+}
+
+extension ClusterBalance {
+    /// Asks the nodes of the cluster file at `path`. With `splitting`, the report is only about these shards.
+    package static func report(path: String, splitting: [String], _ access: NodeAccess) throws(ExitFailure) -> [String] {
+        let file = try ParsedFile(path: path)
+        let cluster = file.cluster
+        let status = ClusterStatus.gather(cluster, access)
+        let ending = "write this into \(path), and run decree apply"
+        var lines: [String] = []
+        for shard in splitting { lines += try split(shard, file, status, access) }
+        guard splitting.isEmpty else { return lines + [ending] }
+        guard status.nodes.allSatisfy({ $0.status != nil }) else {
+            let silent = status.nodes.filter { $0.status == nil }.map(\.name).joined(separator: ", ")
+            throw .unavailable("\(silent) of \(path) do not answer, so nobody knows what every node has to do")
+        }
+        let advice = ClusterBalance(cluster, status).advice
+        guard !advice.isEmpty else { return ["every node has about the same to do: there is nothing to change"] }
+        for item in advice {
+            lines.append(item.description)
+            guard case .split(let shard, _) = item else { continue }
+            do throws(ExitFailure) { lines += try split(shard, file, status, access) } catch { lines.append("\(error)") }
+        }
+        return lines + [ending]
+    }
+
+    /// The lines that take the place of the shard's own. Both halves keep its other fields.
+    private static func split(_ name: String, _ file: ParsedFile, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure)
+        -> [String]
+    {
+        let names = file.cluster.shards.map(\.name)
+        guard let shard = file.cluster.shards.first(where: { $0.name == name }) else {
+            throw .configuration("there is no shard '\(name)': the shards are \(names.prefix(16).joined(separator: ", "))")
+        }
+        guard let leader = status.leader(of: name) else {
+            throw .unavailable("\(name) has no leader at the moment: look with decree status")
+        }
+        let reply: RESPValue
+        do throws(QueryError) { reply = try status.ask(leader, ["MIDDLE", name], access, seconds: 60) } catch {
+            throw .unavailable(error.reason)
+        }
+        // The file may name a delimiter that the nodes do not know yet.
+        guard case .bulk(let key) = reply, case let middle = file.cluster.settings.families.start(of: key), shard.keys.contains(middle),
+            middle != shard.keys.lower
+        else { throw .configuration("\(leader) has other keys or families for \(name) than the file: run decree apply first") }
+        let halves = shard.keys.halves(at: middle)
+        let newName = (2...names.count + 2).map { "\(name.prefix(59))-\($0)" }.first { !names.contains($0) } ?? name
+        let fields = file.rows.fields(ofShard: name).filter { !$0.hasPrefix("keys:") }
+        let lower = ["keys: '\(halves.lower)'"] + fields
+        let upper = ["keys: '\(halves.upper)'", "from: \(name)"] + fields.filter { !$0.hasPrefix("from:") }
+        return ["  \(name): { \(lower.joined(separator: ", ")) }", "  \(newName): { \(upper.joined(separator: ", ")) }"]
+    }
+}

@@ -1,0 +1,148 @@
+package import ClusterFile
+import Foundation
+import Node
+import Sharding
+
+/// `decree apply`: writes the cluster file into the map, splits shards, and brings their replicas to the nodes that the file names, while the cluster serves.
+package struct ClusterChange {
+    private let cluster: ClusterDescription
+    private let path: String
+    private let access: NodeAccess
+    private let map: MapChange
+    private let waitSeconds: Int
+    private let say: (String) -> Void
+    private var changes: ShardChanges
+
+    private static let interval: UInt32 = 300_000
+
+    /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` says how long a move may stand still. With `epoch`,
+    /// the map has to be at that one.
+    package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int, say: @escaping (String) -> Void)
+        throws(ExitFailure)
+    {
+        let file = try ParsedFile(path: configurationPath)
+        cluster = file.cluster
+        path = configurationPath
+        self.access = access
+        map = try MapChange(file, path: configurationPath, access: access, waitSeconds: waitSeconds)
+        if let epoch, epoch != map.former.epoch, map.former.rows != file.rows { throw ClusterMap.conflict }
+        self.waitSeconds = waitSeconds
+        self.say = say
+        changes = ShardChanges(to: cluster, say: say)
+    }
+
+    /// Says what is going to happen. Returns false if there is nothing to do.
+    package func showPlan() throws(ExitFailure) -> Bool {
+        let status = map.status().withMap
+        try check(status)
+        // New nodes can join only once the map has them.
+        if let obstacle = missingMajority(status, among: map.running) { throw .unavailable(obstacle) }
+        // A shard that no node knows yet begins where it is wanted.
+        let known = Set(map.running.shards.map(\.name))
+        let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.present.isEmpty }
+        let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
+        let lines = map.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
+        for line in lines { say(line) }
+        if lines.isEmpty { say("every shard is where \(path) wants it: there is nothing to do") }
+        return !lines.isEmpty
+    }
+
+    /// Returns once every shard is where it should be.
+    package mutating func run() throws(ExitFailure) {
+        try moveMapFromRemovedNodes()
+        try map.run(say: say)
+        try map.wait { missingMajority(map.status(), among: cluster) }
+        var deadline = time(nil) + waitSeconds
+        while true {
+            let status = map.status().withMap
+            guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw ClusterMap.conflict }
+            guard let round = changes.advance(status, at: time(nil), ask: commands(status)) else {
+                try map.finish()
+                return say("every shard is where \(path) wants it")
+            }
+            if round.hasNews { deadline = time(nil) + waitSeconds }
+            guard time(nil) < deadline else {
+                let names = round.shards.joined(separator: ", ")
+                throw .unavailable("nothing has moved for \(waitSeconds) s: \(names); look with decree status, and run this again")
+            }
+            usleep(Self.interval)
+        }
+    }
+
+    private func warnings(_ status: ClusterStatus) -> [String] {
+        let silent = cluster.nodes.map(\.name).filter { !status.answers($0) }.joined(separator: ", ")
+        guard cluster.shards.count > map.running.shards.count, !silent.isEmpty else { return [] }
+        return ["new shards wait for \(silent); until then commands for all keys, like SCAN, fail"]
+    }
+
+    private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }
+
+    // MARK: Before anything is changed
+
+    private func check(_ status: ClusterStatus) throws(ExitFailure) {
+        if !removed.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
+        for shard in cluster.shards {
+            try check(shard, status)
+            try checkSource(of: shard, status)
+        }
+    }
+
+    private func checkRemovals(_ status: ClusterStatus) throws(ExitFailure) {
+        let removed = removed
+        for shard in map.running.shards {
+            let replicas = status.nodes.compactMap { status.replica(of: shard.name, on: $0.name) }.filter(\.hasReplica)
+            let voters = replicas.max { $0.configuration < $1.configuration }?.voters
+            let placed = map.running.nodes(of: shard).compactMap { map.running.node($0)?.name }
+            guard let node = (voters ?? placed).first(where: removed.contains) else { continue }
+            throw .configuration("\(node) still has a replica of \(shard.name): keep the node in \(path) until decree apply has moved that")
+        }
+    }
+
+    /// A shard can pass on only keys that it has, and a split can't be taken back.
+    private func checkSource(of shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
+        guard !map.running.shards.contains(where: { $0.id == shard.id }),
+            let source = cluster.shards.first(where: { $0.id == shard.source }),
+            let move = KeyMove(source, of: cluster, status)
+        else { return }
+        throw .configuration("\(source.name) has yet to get its keys from \(move.source): finish that split before you add \(shard.name)")
+    }
+
+    private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
+        let move = ReplicaMove(shard, of: cluster, status)
+        guard Set(move.present) != Set(move.wanted), !move.present.isEmpty else { return }
+        func datacenters(_ names: [String]) -> Set<String> { Set(names.compactMap { cluster.node(named: $0)?.datacenter }) }
+        if let only = datacenters(move.wanted).first, datacenters(move.wanted).count == 1, datacenters(move.present).count > 1 {
+            throw .configuration(
+                "\(shard.name) would have all its replicas in \(only), and be lost with it: name nodes of several datacenters in \(path)")
+        }
+    }
+
+    /// Only the nodes of `known` have to answer.
+    private func missingMajority(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
+        for move in changes.moves(status) where Set(move.present) != Set(move.wanted) && !move.present.isEmpty {
+            let silent = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
+            guard silent.count * 2 >= move.wanted.count else { continue }
+            return "\(move.shard) would lose its majority: \(silent.joined(separator: ", ")) do not answer; start them, and run this again"
+        }
+        return nil
+    }
+
+    // MARK: Steps
+
+    /// Nobody talks to a removed node, so the map has to leave it before.
+    private mutating func moveMapFromRemovedNodes() throws(ExitFailure) {
+        let (map, removed) = (map, removed)
+        guard !removed.isEmpty else { return }
+        try map.wait {
+            let status = ClusterStatus.gather(map.running, access).withMap
+            guard changes.moveMap(of: map.running, awayFrom: removed, status, ask: commands(status)) else { return nil }
+            return "the map has not left \(removed.joined(separator: ", ")): look with decree status, and run this again"
+        }
+    }
+
+    private func commands(_ status: ClusterStatus) -> ShardChanges.Ask {
+        { [access] node, words, seconds in
+            Result { () throws(QueryError) in try status.ask(node, words, access, seconds: seconds) }
+        }
+    }
+}

@@ -1,0 +1,207 @@
+import ClusterFile
+import Foundation
+import Node
+import RESP
+import Sharding
+
+/// The first part of `decree apply`: writes the cluster file into the map, and sees that the running nodes take it up.
+struct MapChange {
+    /// What the nodes ran with when the command began.
+    let running: ClusterDescription
+    /// The same as `former` where the map has the file already.
+    let next: ClusterMap
+    let former: ClusterMap
+    private let file: ParsedFile
+    private let path: String
+    private let access: NodeAccess
+    private let waitSeconds: Int
+    /// Of the nodes that answered, by their names.
+    private let effects: [String: FileEffect]
+
+    /// A new cluster needs a moment for its map, and so does an election.
+    private static let readingSeconds = 10
+    private static let answerSeconds = 30
+
+    /// Reads the map, and asks the nodes. Throws if one of them can't go on with the file.
+    init(_ file: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
+        self.file = file
+        self.path = path
+        self.access = access
+        self.waitSeconds = waitSeconds
+        try Self.checkNodes(ClusterStatus.gather(file.cluster, access), path)
+        let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readingSeconds)) { .gather(file.cluster, access) }
+        let former = try ClusterMap(json: json.text ?? "")
+        let running =
+            if former.epoch > ClusterMap.firstEpoch { try former.rows.cluster(source: "the map") } else {
+                try Self.cluster(of: node, ClusterStatus.gather(file.cluster, access), access)
+            }
+        let status = Self.status(file.cluster, running, access)
+        var effects: [String: FileEffect] = [:]
+        for node in status.nodes where node.status != nil {
+            effects[node.name] = try Self.effect(of: file, path, on: node.name, status, access)
+        }
+        let isInMap = former.rows == file.rows && (former.change != nil || effects.values.allSatisfy { $0 == .same })
+        // After the loss of a map, a node may be ahead of the new one.
+        let newestEpoch = max(former.epoch, status.newestMap?.epoch ?? 0)
+        let keys = file.rows.keys(changedSince: former.rows)
+        let subject = keys.isEmpty ? "the nodes' own files" : keys.prefix(8).joined(separator: ", ") + (keys.count > 8 ? " and more" : "")
+        let change = "\(subject), since \(LogLine.time().prefix(19))Z"
+        next = isInMap && newestEpoch == former.epoch ? former : ClusterMap(epoch: newestEpoch + 1, rows: file.rows, change: change)
+        self.former = former
+        self.running = running
+        self.effects = effects
+    }
+
+    /// Empty if the map and all nodes have the file.
+    var plan: [String] {
+        guard let change = next.change else { return [] }
+        var lines = ["map: epoch \(former.epoch) " + (next == former ? "goes on with \(change)" : "→ \(next.epoch)")]
+        if next != former, let other = former.change { lines.append("map: this takes the place of an unfinished change: \(other)") }
+        for key in next.rows.keys(changedSince: former.rows) {
+            lines += [former.rows.values[key].map { "- \(key): \($0)" }, next.rows.values[key].map { "+ \(key): \($0)" }].compactMap(\.self)
+        }
+        let (live, restarted) = (names(.live).joined(separator: ", "), names(.restart).joined(separator: ", "))
+        if !live.isEmpty { lines.append("\(live): will take up \(path) while their clients stay connected") }
+        if !restarted.isEmpty {
+            lines.append("\(restarted): will start again for new settings, one after the other; their clients have to reconnect")
+        }
+        return lines
+    }
+
+    func status() -> ClusterStatus { Self.status(file.cluster, running, access) }
+
+    func run(say: (String) -> Void) throws(ExitFailure) {
+        guard next.change != nil else { return }
+        // Nothing is written that could not be carried through now.
+        for name in names(.restart) { try wait { status().obstacle(toRestartOf: name) } }
+        let json = JSONText.of(next)
+        if next != former { _ = try Self.askMap(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
+        // The nodes would find it by themselves within a second, unless its new addresses part them first.
+        let before = status()
+        for node in file.cluster.nodes { _ = try tell(node.name, [json], before) }
+        var current = status()
+        for name in file.cluster.nodes.map(\.name) {
+            let effect = current.answers(name) ? try Self.effect(of: file, path, on: name, current, access) : nil
+            if effect == .restart { try wait { status().obstacle(toRestartOf: name) } }
+            guard effect != nil, let reply = try tell(name, [json, file.text], current) else {
+                say("\(name): does not answer, and follows the map once it runs")
+                continue
+            }
+            if case .simple(let text) = reply, reply != .ok { say("\(name): \(text)") }
+            if effect == .restart {
+                try wait {
+                    current = status()
+                    let effect = try? Self.effect(of: file, path, on: name, current, access)
+                    return effect == .same ? nil : "\(name) has not started with \(path): its log says why"
+                }
+            }
+            if effects[name] != .same { say("\(name): runs with the new cluster file") }
+        }
+    }
+
+    func finish() throws(ExitFailure) {
+        guard next.change != nil else { return }
+        _ = try Self.askMap(["FINISH", "\(next.epoch)"], access, seconds: waitSeconds, status: status)
+        let (status, json) = (status(), JSONText.of(ClusterMap(epoch: next.epoch, rows: next.rows)))
+        for node in status.nodes { _ = try tell(node.name, [json], status) }
+    }
+
+    func wait(while obstacle: () -> String?) throws(ExitFailure) {
+        let deadline = time(nil) + waitSeconds
+        while let obstacle = obstacle() {
+            guard time(nil) < deadline else { throw .unavailable(obstacle) }
+            usleep(100_000)
+        }
+    }
+
+    private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
+
+    /// Nil if the node does not answer.
+    private func tell(_ node: String, _ words: [String], _ status: ClusterStatus) throws(ExitFailure) -> RESPValue? {
+        guard status.answers(node) else { return nil }
+        do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + words, access, seconds: Self.answerSeconds) } catch {
+            guard error.isAnswer, !error.description.hasPrefix("BUSY") else { return nil }
+            throw .unavailable("\(node) has not taken up \(path): \(error.reason)")
+        }
+    }
+
+    /// Nil if the node does not answer.
+    private static func effect(
+        of file: ParsedFile, _ path: String, on node: String, _ status: ClusterStatus, _ access: NodeAccess
+    ) throws(ExitFailure) -> FileEffect? {
+        do throws(QueryError) {
+            return try status.ask(node, ["MAP", "CHECK", file.text], access, seconds: answerSeconds).text.flatMap(FileEffect.init)
+        } catch {
+            guard error.isFinal else { return nil }
+            throw .configuration("\(path) does not fit \(node): \(error.reason)")
+        }
+    }
+
+    private static func cluster(of node: String, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterDescription {
+        let text: String?
+        do throws(QueryError) { text = try status.ask(node, ["CONFIG"], access).text } catch {
+            throw .unavailable("\(node): \(error); run this again")
+        }
+        return try ParsedFile(text: text ?? "", name: "the cluster file of \(node)").cluster
+    }
+
+    /// A node that does not answer at its new address may still listen at its former one.
+    private static func status(_ cluster: ClusterDescription, _ running: ClusterDescription, _ access: NodeAccess) -> ClusterStatus {
+        let status = ClusterStatus.gather(cluster, access)
+        let moved = running.nodes.filter { !status.answers($0.name) && cluster.node(named: $0.name)?.client ?? $0.client != $0.client }
+        return moved.isEmpty ? status : .gather(cluster, access, at: Dictionary(uniqueKeysWithValues: moved.map { ($0.name, $0.client) }))
+    }
+
+    private static func checkNodes(_ status: ClusterStatus, _ path: String) throws(ExitFailure) {
+        guard status.nodes.contains(where: { $0.status != nil }) else {
+            throw .unavailable("no node of \(path) answers: \(status.nodes.first?.error ?? "it names none")")
+        }
+        for node in status.nodes {
+            guard let document = node.status else { continue }
+            guard document.cluster == status.cluster else {
+                throw .configuration("\(node.client) belongs to cluster \(document.cluster), and \(path) describes \(status.cluster)")
+            }
+            guard document.map != nil else { throw .unavailable("\(node.name) runs decree \(document.version): upgrade all nodes first") }
+        }
+    }
+
+    /// Sends `DECREE MAP` to the map's leader, or else to any node that has had the map, until there is a definite answer.
+    private static func askMap(
+        _ words: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
+    ) throws(ExitFailure) -> (node: String, reply: RESPValue) {
+        let deadline = time(nil) + seconds
+        var reason = "the cluster has no map yet: all nodes have to run this release, and to reach each other once"
+        repeat {
+            let status = gather()
+            let informed = status.nodes.filter { $0.status?.map?.epoch ?? 0 > 0 }
+            if let node = status.withMap.leader(of: ClusterDescription.mapName) ?? informed.randomElement()?.name {
+                do throws(QueryError) { return (node, try status.ask(node, ["MAP"] + words, access, seconds: answerSeconds)) } catch {
+                    guard !error.isFinal else { throw .configuration(error.reason) }
+                    reason = "\(node): \(error)"
+                }
+            }
+            usleep(100_000)
+        } while time(nil) <= deadline
+        throw .unavailable(reason)
+    }
+}
+
+extension QueryError {
+    /// Another attempt would get the same answer.
+    fileprivate var isFinal: Bool { isAnswer && !description.hasPrefix("BUSY") && !description.hasPrefix("UNAVAILABLE") }
+
+    var reason: String { String(description.trimmingPrefix("ERR ")) }
+}
+
+extension ClusterStatus {
+    /// Why a shard would stop serving while this node starts again. Nil if none would, or if that can't be avoided: with fewer than three voters.
+    fileprivate func obstacle(toRestartOf node: String) -> String? {
+        guard let shards = nodes.first(where: { $0.name == node })?.status?.shards else { return "\(node) does not answer" }
+        for shard in shards where shard.voters.contains(node) {
+            let away = shard.voters.filter { $0 != node && replica(of: shard.name, on: $0)?.leader == nil }
+            guard !away.isEmpty, (shard.voters.count - away.count - 1) * 2 <= shard.voters.count else { continue }
+            return "\(shard.name) would lose its majority while \(node) starts again: bring \(away.joined(separator: ", ")) back first"
+        }
+        return nil
+    }
+}

@@ -1,0 +1,128 @@
+package import Node
+package import Sharding
+
+/// What is left to do until a shard's replicas are where the cluster file wants them. It depends only on what the nodes report, so `decree apply` can
+/// be interrupted at any time, and run again from anywhere.
+package struct ReplicaMove: Hashable, Sendable {
+    package enum Step: Hashable, Sendable {
+        /// The node has to make an empty replica, which then waits for its place.
+        case addReplica(on: String)
+        case addWitness(on: String)
+        /// The group does without the node's replica, so that its files can go.
+        case removeReplica(on: String)
+        /// The leader has to be asked for the members. It goes on by itself, but not for long.
+        case setMembers(leader: String)
+        /// Nothing can be done at the moment. The text says why.
+        case wait(String)
+    }
+
+    package let shard: String
+    /// Where the replicas are to be, in the cluster file's order.
+    package let wanted: [String]
+    /// The members to ask the leader for. They differ from `wanted` while a member changes its role.
+    package let next: [String]
+    private let wantedWitnesses: [String]
+    private let presentWitnesses: [String]
+    /// Where they are, as the leader says. Empty where nobody leads.
+    package let present: [String]
+    /// How much a new replica has to copy, as far as is known.
+    package let byteCount: UInt64
+    /// Empty once the shard is where it should be.
+    package let steps: [Step]
+
+    package init(_ shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
+        let name = shard.name
+        let wanted = cluster.nodes(of: shard).compactMap { cluster.node($0)?.name }
+        self.shard = name
+        self.wanted = wanted
+        let witnesses = shard.witnesses.compactMap { cluster.node($0)?.name }
+        wantedWitnesses = witnesses
+        guard let leader = status.leader(of: name), let view = status.replica(of: name, on: leader) else {
+            (next, presentWitnesses) = (wanted, [])
+            (present, byteCount, steps) = ([], 0, [.wait("it has no leader at the moment")])
+            return
+        }
+        let members = view.members ?? []
+        let present = members.map(\.node)
+        self.present = present
+        byteCount = view.fileBytes ?? 0
+        presentWitnesses = members.filter(\.isWitness).map(\.node)
+        let next = Self.nextMembers(after: members, wanted: wanted, witnesses: witnesses) { status.replica(of: name, on: $0) != nil }
+        self.next = next
+        let missing = next.filter { !present.contains($0) }
+        let left = status.nodes.map(\.name).filter { !wanted.contains($0) && !present.contains($0) }
+        let isStored = status.storesWholeLog(view, shard: name)
+        let preparations = missing.compactMap { Self.preparation($0, name, status, isWitness: witnesses.contains($0), isStored: isStored) }
+        let isSettled =
+            missing.isEmpty && present.count == next.count && members.allSatisfy(\.isVoter) && view.isConfigurationPending != true
+        let change: [Step] = isSettled ? [] : [.setMembers(leader: leader)]
+        steps = (preparations.isEmpty ? change : preparations) + left.compactMap { Self.clearance($0, name, status, isStored: isStored) }
+    }
+
+    /// A replica keeps its role for life. So a member that is to have the other role leaves the group, and comes back as a new replica. One member
+    /// does so at a time. Witnesses go first, and full replicas stay meanwhile, so that the shard keeps as many tables as it can.
+    private static func nextMembers(
+        after members: [StatusDocument.GroupMember], wanted: [String], witnesses: [String], answers: (String) -> Bool
+    ) -> [String] {
+        let changing = members.filter { wanted.contains($0.node) && $0.isWitness != witnesses.contains($0.node) }
+        guard let leaving = changing.first(where: \.isWitness) else { return wanted.filter { $0 != changing.first?.node } }
+        let staying = members.filter { wanted.contains($0.node) || !$0.isWitness && answers($0.node) }.map(\.node)
+        let added = wanted.filter { !staying.contains($0) && !witnesses.contains($0) }
+        return staying.filter { $0 != leaving.node } + added
+    }
+
+    /// What has to happen before a node can get a place. Nil where it is ready.
+    private static func preparation(_ node: String, _ shard: String, _ status: ClusterStatus, isWitness: Bool, isStored: Bool) -> Step? {
+        guard let answer = status.nodes.first(where: { $0.name == node }), answer.status != nil else {
+            return .wait("\(node) does not answer")
+        }
+        guard let replica = status.replica(of: shard, on: node), replica.hasReplica else {
+            return isWitness ? .addWitness(on: node) : .addReplica(on: node)
+        }
+        guard replica.hasKeys != isWitness else { return clearance(node, shard, status, isStored: isStored) }
+        // A replica that has had a place before can't take another one. It begins anew.
+        return replica.isDispensable == true && replica.chosenUpTo > 0 ? removal(from: node, isStored: isStored) : nil
+    }
+
+    /// What to do about a node that neither is a member nor is to be one.
+    private static func clearance(_ node: String, _ shard: String, _ status: ClusterStatus, isStored: Bool) -> Step? {
+        guard let replica = status.replica(of: shard, on: node), replica.hasReplica else { return nil }
+        guard replica.isDispensable == true else { return .wait("\(node) has not heard yet that the group does without it") }
+        return removal(from: node, isStored: isStored)
+    }
+
+    private static func removal(from node: String, isStored: Bool) -> Step {
+        isStored ? .removeReplica(on: node) : .wait("\(node) keeps its replica until most members have the whole log")
+    }
+
+    /// The move as an operator reads it before it begins.
+    package var description: String {
+        guard !present.isEmpty else { return "\(shard): has no leader at the moment, so nobody knows where its replicas are" }
+        let before = present.map { presentWitnesses.contains($0) ? "\($0) (witness)" : $0 }
+        let after = wanted.map { wantedWitnesses.contains($0) ? "\($0) (witness)" : $0 }
+        let added = wanted.filter { after.contains($0) && !before.contains($0) }
+        let removed = present.filter { before.contains($0) && !after.contains($0) }
+        var parts = [before.joined(separator: ", ") + " → " + after.joined(separator: ", ")]
+        if !added.isEmpty { parts.append("copies \(Self.text(byteCount)) to \(added.joined(separator: ", "))") }
+        if !removed.isEmpty { parts.append("frees as much on \(removed.joined(separator: ", "))") }
+        return "\(shard): " + (Set(before) == Set(after) ? "finishes an earlier move" : parts.joined(separator: "; "))
+    }
+
+    private static func text(_ byteCount: UInt64) -> String {
+        byteCount == 0 ? "its data" : byteCount < 10 << 20 ? "about \(max(1, byteCount >> 10)) KiB" : "about \(byteCount >> 20) MiB"
+    }
+}
+
+extension ClusterStatus {
+    /// Whether most members have all slots that earlier members voted on. Only then could the group recover without the files of former members.
+    func storesWholeLog(_ leader: StatusDocument.Shard, shard: String) -> Bool {
+        let voters = (leader.members ?? []).filter(\.isVoter)
+        let complete = voters.filter { voter in
+            guard let replica = replica(of: shard, on: voter.node) else { return false }
+            return replica.configuration == leader.configuration && replica.isConfigurationPending == false
+        }
+        // A new witness lacks the older slots, so it can't pass them on to a full replica.
+        if voters.contains(where: \.isWitness), !voters.allSatisfy({ $0.isWitness || complete.contains($0) }) { return false }
+        return complete.count > voters.count / 2
+    }
+}

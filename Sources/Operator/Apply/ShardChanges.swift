@@ -1,0 +1,167 @@
+package import Node
+package import RESP
+package import Sharding
+
+/// The second part of `decree apply`: splits shards and moves replicas, in rounds. Each round goes by a new status. It has no socket and no
+/// clock, so the simulator runs it too.
+package struct ShardChanges {
+    /// Sends one of Decree's own commands to a node, and waits for so many seconds at most.
+    package typealias Ask = (_ node: String, _ words: [String], _ seconds: Int) -> Result<RESPValue, QueryError>
+
+    package struct Round {
+        /// Those that it has worked on.
+        package let shards: [String]
+        /// Whether any of them has got further.
+        package let hasNews: Bool
+    }
+
+    private let cluster: ClusterDescription
+    private let say: (String) -> Void
+    /// What was last said of each shard.
+    private var said: [String: String] = [:]
+    /// What held a shard up when it was last looked at. Most of it passes at once, and is not worth a line.
+    private var obstacles: [String: String] = [:]
+    /// When the number of a shard's copied keys was last said.
+    private var countedAt: [String: Int] = [:]
+
+    private static let secondsBetweenCounts: Int = 5
+    /// Each move copies a whole table, and every node has other work to do.
+    private static let movesMax: Int = 4
+    private static let answerSeconds: Int = 5
+    /// A node that removes a replica first lets its clients' commands finish.
+    private static let removingSeconds: Int = 30
+
+    package init(to cluster: ClusterDescription, say: @escaping (String) -> Void) {
+        self.cluster = cluster
+        self.say = say
+    }
+
+    /// Takes the next steps. Nil if every shard is where it should be. The status has to include the map (`withMap`).
+    package mutating func advance(_ status: ClusterStatus, at second: Int, ask: Ask) -> Round? {
+        addFirstReplicas(status, ask)
+        let keyMoves = keyMoves(status)
+        // A shard whose keys move stays where it is until then.
+        let splitting = Set(keyMoves.flatMap { [$0.shard, $0.source] })
+        let moves = moves(status).filter { !splitting.contains($0.shard) }
+        let busy = splitting.union(moves.map(\.shard))
+        let leaders = leaderMoves(status).filter { !busy.contains($0.shard) }
+        if busy.isEmpty, leaders.isEmpty { return nil }
+        // Moves that have begun come first.
+        let begun = moves.filter { said[$0.shard] != nil }
+        let current = (begun + moves.filter { said[$0.shard] == nil }).prefix(Self.movesMax)
+        let before = said
+        for move in keyMoves.prefix(Self.movesMax) { perform(move, status, at: second, ask) }
+        for move in current { perform(move, status, ask) }
+        for (shard, line) in leaders where said.updateValue(line, forKey: shard) != line { say("\(shard): \(line)") }
+        return Round(shards: keyMoves.map(\.shard) + current.map(\.shard) + leaders.map(\.shard), hasNews: said != before)
+    }
+
+    /// Takes the next steps by which the map leaves these nodes. False once it has.
+    mutating func moveMap(of running: ClusterDescription, awayFrom removed: [String], _ status: ClusterStatus, ask: Ask) -> Bool {
+        let move = ReplicaMove(mapGroup(among: running.nodes.filter { !removed.contains($0.name) }, status), of: running, status)
+        guard !move.steps.isEmpty else { return false }
+        perform(move, status, ask)
+        return true
+    }
+
+    // MARK: What is left to do
+
+    package func keyMoves(_ status: ClusterStatus) -> [KeyMove] { cluster.shards.compactMap { KeyMove($0, of: cluster, status) } }
+
+    package func moves(_ status: ClusterStatus) -> [ReplicaMove] {
+        ([mapGroup(among: cluster.nodes, status)] + cluster.shards).map { ReplicaMove($0, of: cluster, status) }.filter {
+            !$0.steps.isEmpty
+        }
+    }
+
+    /// The map does not wait for a node that is away.
+    private func mapGroup(among nodes: [NodeDescription], _ status: ClusterStatus) -> ShardDescription {
+        let voters = status.mapVoters
+        return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
+    }
+
+    /// Leaders hand over by themselves, to a node that runs and keeps up.
+    func leaderMoves(_ status: ClusterStatus) -> [(shard: String, line: String)] {
+        cluster.shards.compactMap { shard in
+            guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.answers(wanted),
+                let leader = status.leader(of: shard.name), leader != wanted
+            else { return nil }
+            return (shard.name, "leadership goes from \(leader) to \(wanted)")
+        }
+    }
+
+    // MARK: Steps
+
+    /// A new shard waits for all of its first members. Some may have been named only after they had learnt of the shard.
+    private func addFirstReplicas(_ status: ClusterStatus, _ ask: Ask) {
+        for shard in cluster.shards where shard.source != nil && status.leader(of: shard.name) == nil {
+            for node in cluster.nodes(of: shard).compactMap({ cluster.node($0) })
+            where status.replica(of: shard.name, on: node.name)?.hasReplica == false {
+                _ = ask(node.name, ["REPLICA", shard.witnesses.contains(node.id) ? "WITNESS" : "ADD", shard.name], Self.answerSeconds)
+            }
+        }
+    }
+
+    private mutating func perform(_ move: KeyMove, _ status: ClusterStatus, at second: Int, _ ask: Ask) {
+        var line = "\(move.source) has no leader at the moment"
+        let awaited = Set(status.nodes.flatMap { status.replica(of: move.shard, on: $0.name)?.waitingFor ?? [] }).filter {
+            !status.answers($0)
+        }
+        if !awaited.isEmpty, status.leader(of: move.shard) == nil {
+            line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
+        } else if let leader = move.leader {
+            switch ask(leader, ["SPLIT", move.shard], Self.answerSeconds) {
+            case .success(let reply): line = reply == .ok ? "has its keys" : reply.text ?? "\(reply)"
+            case .failure(let error): line = "\(leader): \(error)"
+            }
+        }
+        guard said.updateValue(line, forKey: move.shard) != line else { return }
+        // The number of keys grows all the time.
+        let isCount = line.first?.isNumber ?? false
+        if isCount, second < countedAt[move.shard, default: 0] + Self.secondsBetweenCounts { return }
+        if isCount { countedAt[move.shard] = second }
+        say("\(move.shard): \(line)")
+    }
+
+    private mutating func perform(_ move: ReplicaMove, _ status: ClusterStatus, _ ask: Ask) {
+        func refusal(_ node: String, _ words: [String], seconds: Int = Self.answerSeconds) -> String? {
+            if case .failure(let error) = ask(node, words, seconds) { "\(node): \(error)" } else { nil }
+        }
+        var (line, obstacle) = ("", String?.none)
+        for step in move.steps {
+            switch step {
+            case .addReplica(let node):
+                line = refusal(node, ["REPLICA", "ADD", move.shard]) ?? "\(node) makes an empty replica"
+            case .addWitness(let node):
+                line = refusal(node, ["REPLICA", "WITNESS", move.shard]) ?? "\(node) makes a witness"
+            case .removeReplica(let node):
+                line = refusal(node, ["REPLICA", "REMOVE", move.shard], seconds: Self.removingSeconds) ?? "\(node) removes its replica"
+            case .setMembers(let leader):
+                line = refusal(leader, ["MEMBERS", move.shard] + move.next) ?? progress(of: move, status)
+            case .wait(let text): obstacle = text
+            }
+        }
+        defer { obstacles[move.shard] = obstacle }
+        if let obstacle, line.isEmpty {
+            guard obstacles[move.shard] == obstacle else { return }
+            line = obstacle
+        }
+        if said.updateValue(line, forKey: move.shard) != line { say("\(move.shard): \(line)") }
+    }
+
+    private func progress(of move: ReplicaMove, _ status: ClusterStatus) -> String {
+        let learners = move.wanted.filter { name in
+            status.leader(of: move.shard).flatMap { status.replica(of: move.shard, on: $0) }?.members?.contains {
+                $0.node == name && !$0.isVoter
+            }
+                ?? false
+        }
+        guard !learners.isEmpty else { return "its members become \(move.next.joined(separator: ", "))" }
+        let parts = learners.map { name in
+            let fetching = status.replica(of: move.shard, on: name)?.fetching
+            let share = fetching.flatMap { $0.byteCount > 0 ? " \(100 * $0.storedBytes / $0.byteCount) %" : nil }
+            return name + (share ?? "")
+        }
+        return "copies to \(parts.joined(separator: ", "))"
+    }
+}

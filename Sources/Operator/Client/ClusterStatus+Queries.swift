@@ -1,0 +1,66 @@
+package import ClusterFile
+import Foundation
+package import Node
+import RESP
+package import Sharding
+
+/// Collects the status over the nodes' client ports.
+extension ClusterStatus {
+    /// Asks one node which nodes there are, and then asks each of them.
+    package static func gather(from access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
+        let address: Address
+        do {
+            address = try Address(text: access.endpoint)
+        } catch {
+            throw .configuration("--endpoint: \(error)")
+        }
+        let first: StatusDocument
+        do {
+            first = try status(of: address, access)
+        } catch {
+            throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
+        }
+        let answers = first.nodes.map { member in
+            let result = Result { () throws(QueryError) -> StatusDocument in
+                guard let address = try? Address(text: member.client) else { throw QueryError("no address: \(member.client)") }
+                return member.name == first.node ? first : try status(of: address, access)
+            }
+            return Answer(name: member.name, datacenter: member.datacenter, client: member.client, result)
+        }
+        return ClusterStatus(cluster: first.cluster, nodes: answers)
+    }
+
+    /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
+    static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus {
+        gather(cluster, at: addresses) { _, address in Result { () throws(QueryError) in try status(of: address, access) } }
+    }
+
+    package static func gather(
+        _ cluster: ClusterDescription, at addresses: [String: Address] = [:],
+        ask: (NodeDescription, Address) throws -> Result<StatusDocument, QueryError>
+    ) rethrows -> ClusterStatus {
+        let answers = try cluster.nodes.map { node in
+            let address = addresses[node.name] ?? node.client
+            return Answer(name: node.name, datacenter: node.datacenter, client: address.description, try ask(node, address))
+        }
+        return ClusterStatus(cluster: cluster.name, nodes: answers)
+    }
+
+    /// The report of the one node at `address`.
+    static func status(of address: Address, _ access: NodeAccess) throws(QueryError) -> StatusDocument {
+        var client = try NodeClient(address, access)
+        guard case .bulk(let bytes) = try client.ask(["DECREE", "STATUS"]),
+            let status = try? JSONDecoder().decode(StatusDocument.self, from: Data(bytes))
+        else { throw QueryError("\(address) does not answer as a Decree node of this version does") }
+        return status
+    }
+
+    /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
+    func ask(_ node: String, _ words: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> RESPValue {
+        guard let address = nodes.first(where: { $0.name == node }).flatMap({ try? Address(text: $0.client) }) else {
+            throw QueryError("the cluster file does not have it")
+        }
+        var client = try NodeClient(address, access)
+        return try client.ask(["DECREE"] + words, timeoutSeconds: seconds)
+    }
+}

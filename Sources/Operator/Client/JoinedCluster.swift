@@ -1,0 +1,70 @@
+package import ClusterFile
+import Foundation
+import Node
+import RESP
+import Sharding
+
+/// `decree serve --join`: takes the cluster file from a running node. The operator has to change the file only there.
+package struct JoinedCluster {
+    private let access: NodeAccess
+    private let nodeName: String
+
+    package init(access: NodeAccess, nodeName: String) {
+        self.access = access
+        self.nodeName = nodeName
+    }
+
+    /// Writes the file to `path`, over an older one. If nobody answers, a file that is there already will do.
+    package func takeFile(to path: String, directory: String, say: (String) -> Void) throws(ExitFailure) {
+        let text: String
+        let epoch: Int
+        do throws(QueryError) {
+            (text, epoch) = try fetch()
+        } catch {
+            guard !error.isAnswer, FileManager.default.isReadableFile(atPath: path) else {
+                throw .unavailable("--join \(access.endpoint): \(error)")
+            }
+            return say("\(access.endpoint) does not answer: going on with \(path)")
+        }
+        // An older file would count as an edit, and take changes back.
+        if let own = try MapCopy.read(directory)?.map.epoch, own > max(epoch, ClusterMap.firstEpoch),
+            FileManager.default.isReadableFile(atPath: path)
+        {
+            return say("\(access.endpoint) has an older map than this node: going on with \(path)")
+        }
+        try check(text)
+        guard text != (try? FileText.read(path)) else { return }
+        let folder = (path as NSString).deletingLastPathComponent
+        if !folder.isEmpty { try? FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true) }
+        let file = try OutputFile(path)
+        try file.write(Array(text.utf8))
+        try file.finish()
+        say("\(path) has come from \(access.endpoint)")
+    }
+
+    private func fetch() throws(QueryError) -> (text: String, epoch: Int) {
+        guard let address = try? Address(text: access.endpoint) else {
+            throw QueryError("write HOST:PORT, the client address of a node", isAnswer: true)
+        }
+        let epoch = (try? ClusterStatus.status(of: address, access))?.map?.epoch ?? 0
+        var client = try NodeClient(address, access)
+        guard let text = try client.ask(["DECREE", "CONFIG"], timeoutSeconds: 5).text, !text.isEmpty else {
+            throw QueryError("the node has no cluster file to give", isAnswer: true)
+        }
+        return (text, epoch)
+    }
+
+    /// What another node says is not written over a good file before it has been read.
+    private func check(_ text: String) throws(ExitFailure) {
+        do throws(ConfigurationProblem) {
+            let cluster = try ClusterFile.parse(text, file: "the cluster file of \(access.endpoint)")
+            guard cluster.node(named: nodeName) == nil else { return }
+            let names = cluster.nodes.map(\.name).joined(separator: ", ")
+            throw ConfigurationProblem(
+                file: "the cluster file of \(access.endpoint)", line: nil,
+                text: "has no node '\(nodeName)': the nodes are \(names). Add it to the cluster file, and run decree apply")
+        } catch {
+            throw .configuration("\(error)")
+        }
+    }
+}

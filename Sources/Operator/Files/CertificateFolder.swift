@@ -1,0 +1,76 @@
+package import ClusterFile
+import Encryption
+import Foundation
+import Sharding
+
+/// `decree certificates`: the cluster's authority, and a certificate for each node.
+package struct CertificateFolder {
+    private let path: String
+    private let days: Int
+    private let say: (String) -> Void
+
+    /// `days` is how long the nodes' certificates are valid.
+    package init(_ path: String, days: Int, say: @escaping (String) -> Void) {
+        self.path = path
+        self.days = days
+        self.say = say
+    }
+
+    /// Makes the certificates of all nodes, or one for a client. An authority that is there already signs them.
+    package func fill(configurationPath: String, client: String?) throws(ExitFailure) {
+        let cluster = try ClusterFile.cluster(at: configurationPath)
+        if let client, cluster.node(named: client) != nil {
+            throw .configuration("\(client) is a node: whoever has that certificate could take its place; choose another name")
+        }
+        guard client != "authority", cluster.node(named: "authority") == nil else {
+            throw .configuration("authority.pem and authority.key are the files of the cluster's authority: choose another name")
+        }
+        do { try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true) } catch {
+            throw .inputOutput("\(path) can't be made: \(String(cString: strerror(errno)))")
+        }
+        do {
+            let maker = try authority(cluster.name)
+            if let client {
+                try write(try maker.make(name: client, hosts: [], days: days), client)
+                return say("\(path)/\(client).pem and .key: for a client, valid for \(days) days")
+            }
+            for node in cluster.nodes {
+                let hosts = Set(
+                    [node.peer.host, node.client.host, node.http?.host, node.listen].compactMap { $0 } + ["localhost", "127.0.0.1"])
+                try write(try maker.make(name: node.name, hosts: hosts.subtracting(["0.0.0.0", "::"]).sorted(), days: days), node.name)
+                say("\(path)/\(node.name).pem and .key: for node \(node.name), valid for \(days) days")
+            }
+        } catch let failure as ExitFailure {
+            throw failure
+        } catch {
+            throw .inputOutput("the certificates can't be made: \(error)")
+        }
+        say("give each node \(path)/authority.pem and its own two files, and keep authority.key where no node is")
+    }
+
+    private func authority(_ cluster: String) throws -> CertificateMaker {
+        let (certificatePath, keyPath) = ("\(path)/authority.pem", "\(path)/authority.key")
+        guard FileManager.default.fileExists(atPath: certificatePath) else {
+            let maker = try CertificateMaker(cluster: cluster, now: Date())
+            try write(try maker.authority(), "authority")
+            say("\(certificatePath) and .key: the authority of cluster \(cluster)")
+            return maker
+        }
+        guard let key = try? String(contentsOfFile: keyPath, encoding: .utf8) else {
+            throw ExitFailure.configuration("\(keyPath) is not there: put the authority's key back to let it sign more certificates")
+        }
+        return try CertificateMaker(
+            CertificateMaker.Pair(certificate: try String(contentsOfFile: certificatePath, encoding: .utf8), key: key), now: Date())
+    }
+
+    /// The key is for its owner only. A file that is replaced is never half written.
+    private func write(_ pair: CertificateMaker.Pair, _ name: String) throws {
+        for (suffix, text, mode) in [("key", pair.key, 0o600), ("pem", pair.certificate, 0o644)] {
+            let (path, draft) = ("\(self.path)/\(name).\(suffix)", "\(self.path)/.\(name).\(suffix).new")
+            unlink(draft)
+            guard FileManager.default.createFile(atPath: draft, contents: Data(text.utf8), attributes: [.posixPermissions: mode]),
+                rename(draft, path) == 0
+            else { throw ExitFailure.inputOutput("\(path) can't be written: \(String(cString: strerror(errno)))") }
+        }
+    }
+}
