@@ -1,7 +1,7 @@
 import Gateway
 import Sharding
 
-/// Who gets in.
+/// The fields for TLS and ACL users.
 extension ClusterFile {
     private enum Plain: String, CaseIterable { case accept, refuse }
     private enum Clients: String, CaseIterable { case anybody, certified }

@@ -1,13 +1,9 @@
 package import Sharding
 
-/// The cluster file as a command uses it: what is wrong with it ends the command.
+/// Loading for the command line: an error in the file ends the command.
 extension ClusterFile {
     package static func cluster(at path: String) throws(ExitFailure) -> ClusterDescription {
-        do {
-            return try load(path: path)
-        } catch {
-            throw .configuration("\(error)")
-        }
+        do { return try load(path: path) } catch { throw .configuration("\(error)") }
     }
 
     /// The cluster, and the node of it that the command is about.

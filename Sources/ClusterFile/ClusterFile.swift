@@ -32,15 +32,15 @@ package enum ClusterFile {
         var fields = try source.root(of: text)
         let name = try fields.text("cluster")
         var nodes: [NodeDescription] = []
-        // A node's number is its place in the file, so one that has been removed leaves its name there.
-        for (place, fields) in try fields.mappings("nodes", or: "removed").enumerated() {
+        // A node's ID is its position in the file, so a removed node leaves its name there.
+        for (number, fields) in try fields.mappings("nodes", or: "removed").enumerated() {
             guard var fields else { continue }
-            nodes.append(try node(from: &fields, place: place + 1))
+            nodes.append(try node(from: &fields, number: number + 1))
         }
         let replicas = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
         var shards: [ShardDescription] = []
         var placement = ReplicaPlacement(nodes)
-        for var fields in try fields.mappings("shards") {
+        for case var fields? in try fields.mappings("shards") {
             shards.append(try shard(from: &fields, nodes: nodes, usualReplicas: replicas, &placement))
         }
         let settings = try settings(from: &fields)
@@ -56,12 +56,12 @@ package enum ClusterFile {
         return cluster
     }
 
-    private static func node(from fields: inout YAMLFields, place: Int) throws(ConfigurationProblem) -> NodeDescription {
-        guard place <= ClusterDescription.nodesMax else {
+    private static func node(from fields: inout YAMLFields, number: Int) throws(ConfigurationProblem) -> NodeDescription {
+        guard number <= ClusterDescription.nodesMax else {
             throw fields.problem("a cluster has at most \(ClusterDescription.nodesMax) nodes")
         }
         let node = NodeDescription(
-            id: NodeID(rawValue: UInt16(place)), name: fields.name, datacenter: try fields.text("datacenter"),
+            id: NodeID(rawValue: UInt16(number)), name: fields.name, datacenter: try fields.text("datacenter"),
             peer: try fields.address("peer"), client: try fields.address("client"), http: try fields.optionalAddress("http"),
             listen: try fields.optionalHost("listen"))
         try fields.refuseOthers()
@@ -80,12 +80,12 @@ package enum ClusterFile {
         }
         let leader = try fields.optionalText("leader").map { name throws(ConfigurationProblem) in try node(name, "leader", fields, nodes) }
         let witnesses = try list("witnesses", &fields, nodes) ?? []
-        let places = try replicas(
+        let ids = try replicas(
             from: &fields, nodes: nodes, leader: leader, witnesses: witnesses, usualReplicas: usualReplicas, &placement)
         let source = try fields.optionalText("from").map { ShardID(name: $0) }
         try fields.refuseOthers()
         return ShardDescription(
-            id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: places, source: source,
+            id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: ids, source: source,
             witnesses: witnesses)
     }
 
@@ -104,13 +104,13 @@ package enum ClusterFile {
         -> [NodeID]?
     {
         guard let names = try fields.optionalList(field) else { return nil }
-        var places: Set<NodeID> = []
+        var ids: Set<NodeID> = []
         for name in names {
-            guard places.insert(try node(name, field, fields, nodes)).inserted else {
+            guard ids.insert(try node(name, field, fields, nodes)).inserted else {
                 throw fields.problem(field, "'\(name)' stands there twice: a node has one replica of a shard")
             }
         }
-        return places.sorted()
+        return ids.sorted()
     }
 
     /// The nodes of a shard's replicas, witnesses included. Nil where it has one on every node.
@@ -122,9 +122,9 @@ package enum ClusterFile {
         let count = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
         if let named {
             guard count == nil else { throw fields.problem("replicas", "the shard names its nodes already: keep one of the two") }
-            let places = Set(named + witnesses).sorted()
-            placement.note(places)
-            return places
+            let ids = Set(named + witnesses).sorted()
+            placement.note(ids)
+            return ids
         }
         guard let wanted = count ?? usualReplicas else { return nil }
         guard wanted <= nodes.count else {

@@ -36,7 +36,7 @@ package struct ClusterRows: Hashable, Sendable {
         return lines("settings", indent: "") + "nodes:\n" + lines("nodes", indent: "  ") + "shards:\n" + lines("shards", indent: "  ")
     }
 
-    /// The same with the `tls` and the users of another file.
+    /// The cluster file with the `tls` and the users of another file.
     package func text(withAccessOf file: String) -> String {
         let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.localFields.contains($0.name) }
         return text + local.map { "\($0.name): \(Self.line($0.value))\n" }.joined()
@@ -63,7 +63,7 @@ package struct ClusterRows: Hashable, Sendable {
         listedKeys.filter { values[$0] != former.values[$0] } + former.listedKeys.filter { values[$0] == nil }
     }
 
-    /// These rows, with the edits that have made `edited` of `original`.
+    /// Applies the difference between `original` and `edited` to these rows.
     package func applyingEdits(from original: ClusterRows, to edited: ClusterRows) -> ClusterRows {
         var result = self
         for key in edited.keys(changedSince: original) { result.values[key] = edited.values[key] }
@@ -76,7 +76,7 @@ package struct ClusterRows: Hashable, Sendable {
         return result
     }
 
-    /// These rows, with all in which the two others agree.
+    /// Returns these rows, updated with every row on which `one` and `other` agree.
     package func taking(commonOf one: ClusterRows, _ other: ClusterRows) -> ClusterRows {
         var common = one
         for key in one.keys(changedSince: other) { common.values[key] = values[key] }

@@ -5,21 +5,13 @@ package enum FileText {
     private static let byteCountMax = 1 << 20
 
     package static func read(_ path: String) throws(ConfigurationProblem) -> String {
-        guard let file = FileHandle(forReadingAtPath: path) else {
-            throw ConfigurationProblem(file: path, line: nil, text: "can't be read: \(String(cString: strerror(errno)))")
-        }
+        func problem(_ text: String) -> ConfigurationProblem { ConfigurationProblem(file: path, line: nil, text: text) }
+        guard let file = FileHandle(forReadingAtPath: path) else { throw problem("can't be read: \(String(cString: strerror(errno)))") }
         let bytes: Data
-        do {
-            bytes = try file.read(upToCount: byteCountMax + 1) ?? Data()
-        } catch {
-            throw ConfigurationProblem(file: path, line: nil, text: "can't be read: is it a file?")
-        }
-        guard bytes.count <= byteCountMax else {
-            throw ConfigurationProblem(file: path, line: nil, text: "is larger than \(byteCountMax) bytes; is it the right file?")
-        }
-        guard let text = FileText.decode(Array(bytes)) else {
-            throw ConfigurationProblem(
-                file: path, line: nil, text: "is neither UTF-8 nor UTF-16 text: is it the right file? Then save it as UTF-8")
+        do { bytes = try file.read(upToCount: byteCountMax + 1) ?? Data() } catch { throw problem("can't be read: is it a file?") }
+        guard bytes.count <= byteCountMax else { throw problem("is larger than \(byteCountMax) bytes; is it the right file?") }
+        guard let text = decode(Array(bytes)) else {
+            throw problem("is neither UTF-8 nor UTF-16 text: is it the right file? Then save it as UTF-8")
         }
         return text
     }
@@ -36,8 +28,8 @@ package enum FileText {
 
     private static func wide(_ bytes: ArraySlice<UInt8>, isLittleEndian: Bool) -> String? {
         guard bytes.count.isMultiple(of: 2) else { return nil }
-        let units = stride(from: bytes.startIndex, to: bytes.endIndex, by: 2).map { place in
-            let (first, second) = (UInt16(bytes[place]), UInt16(bytes[place + 1]))
+        let units = stride(from: bytes.startIndex, to: bytes.endIndex, by: 2).map { index in
+            let (first, second) = (UInt16(bytes[index]), UInt16(bytes[index + 1]))
             return isLittleEndian ? second << 8 | first : first << 8 | second
         }
         return text(String(validating: units, as: UTF16.self))

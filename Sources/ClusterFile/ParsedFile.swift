@@ -1,7 +1,7 @@
 import Foundation
 package import Sharding
 
-/// A sound cluster file in its three forms.
+/// A valid cluster file: as text, as a description, and as the map's rows.
 package struct ParsedFile: Sendable {
     package let text: String
     package let cluster: ClusterDescription
@@ -20,7 +20,7 @@ package struct ParsedFile: Sendable {
         try self.init(text: text, name: path)
     }
 
-    /// Takes the place of the file at `path`, and keeps that beside it.
+    /// Replaces the file at `path`, and keeps the old one as `.former`.
     package func store(at path: String) throws(ExitFailure) {
         // The file may hold hashes of passwords.
         var former = stat()

@@ -5,7 +5,7 @@ import Sharding
 extension YAMLFields {
     mutating func optionalAddress(_ field: String) throws(ConfigurationProblem) -> Address? {
         guard let text = try optionalText(field) else { return nil }
-        return try address(text, field)
+        do { return try Address(text: text) } catch { throw problem(field, "\(error)") }
     }
 
     /// An address without a port.
@@ -20,7 +20,8 @@ extension YAMLFields {
     }
 
     mutating func address(_ field: String) throws(ConfigurationProblem) -> Address {
-        try address(try text(field), field)
+        guard let address = try optionalAddress(field) else { throw missing(field) }
+        return address
     }
 
     mutating func choice<Choice: RawRepresentable & CaseIterable>(
@@ -65,14 +66,6 @@ extension YAMLFields {
                 field, "'\(text)' is no time from \(shortest)ms to \(Int64(limits.upperBound.milliseconds) / 1000)s, as in 300ms or 5s")
         }
         return span
-    }
-
-    private func address(_ text: String, _ field: String) throws(ConfigurationProblem) -> Address {
-        do {
-            return try Address(text: text)
-        } catch {
-            throw problem(field, "\(error)")
-        }
     }
 }
 

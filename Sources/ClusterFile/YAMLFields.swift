@@ -1,7 +1,7 @@
 import Sharding
 import Yams
 
-/// The fields of one YAML mapping. The caller takes them one by one, and then `refuseOthers` refuses those that are left.
+/// The fields of one YAML mapping. The caller reads the fields it knows, and `refuseOthers` then rejects the rest.
 struct YAMLFields {
     let path: String
     private let source: YAMLSource
@@ -59,13 +59,8 @@ struct YAMLFields {
         return try YAMLFields(value, path: Self.join(path, field), in: source)
     }
 
-    /// Mappings whose names the user chooses, in the file's order.
-    mutating func mappings(_ field: String) throws(ConfigurationProblem) -> [YAMLFields] {
-        try mappings(field, or: nil).compactMap(\.self)
-    }
-
-    /// The same. Nil for one that has this word instead of fields.
-    mutating func mappings(_ field: String, or word: String?) throws(ConfigurationProblem) -> [YAMLFields?] {
+    /// Mappings whose names the user chooses, in the file's order. An entry that has `word` instead of fields is nil.
+    mutating func mappings(_ field: String, or word: String? = nil) throws(ConfigurationProblem) -> [YAMLFields?] {
         guard let value = take(field) else { throw missing(field) }
         let outer = try YAMLFields(value, path: Self.join(path, field), in: source)
         var mappings: [YAMLFields?] = []
@@ -82,7 +77,7 @@ struct YAMLFields {
         throw problem(other.name, "is not known here: the fields are \(known.joined(separator: ", "))")
     }
 
-    private func missing(_ field: String) -> ConfigurationProblem {
+    func missing(_ field: String) -> ConfigurationProblem {
         if let other = pairs.first(where: { !known.contains($0.name) && isNear($0.name, field) }) {
             return problem(other.name, "is not known here: did you mean '\(field)'?")
         }

@@ -11,9 +11,9 @@ final class YAMLSource {
 
     /// A problem with the field at `path`. It names the line of that field, or else of the nearest field around it.
     func problem(at path: String, _ text: String) -> ConfigurationProblem {
-        var place = Substring(path)
-        while lines[String(place)] == nil, let dot = place.lastIndex(of: ".") { place = place[..<dot] }
-        return ConfigurationProblem(file: file, line: lines[String(place)], text: path.isEmpty ? text : "\(path): \(text)")
+        var prefix = Substring(path)
+        while lines[String(prefix)] == nil, let dot = prefix.lastIndex(of: ".") { prefix = prefix[..<dot] }
+        return ConfigurationProblem(file: file, line: lines[String(prefix)], text: path.isEmpty ? text : "\(path): \(text)")
     }
 
     func root(of text: String) throws(ConfigurationProblem) -> YAMLFields {

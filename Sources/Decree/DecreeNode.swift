@@ -45,6 +45,6 @@ public struct DecreeNode: Service {
         await stop()
     }
 
-    /// Hands leadership over, answers what is under way and closes the files. Returns once that is done.
+    /// Hands leadership over, answers the requests in flight and closes the files. Returns once the node has stopped.
     public func stop() async { await node.stop() }
 }

@@ -44,15 +44,15 @@ public struct DecreeStore: Sendable {
         try await execute(.mutation(.delete(keys: [bytes(of: key)]))) == .integer(1)
     }
 
-    /// Reads and writes several keys of one shard as if nobody else did anything meanwhile.
+    /// Reads and writes several keys of one shard in a serializable transaction.
     ///
     ///     try await store.transaction { transaction in
     ///         let count = try await transaction.getString("visits").flatMap(Int.init) ?? 0
     ///         transaction.set("visits", to: "\(count + 1)")
     ///     }
     ///
-    /// Its writes happen together after `body` has returned, or not at all. If somebody else has changed a key that `body` has read, `body` runs again: it
-    /// should do nothing else that can't be repeated.
+    /// Its writes happen atomically after `body` has returned, or not at all. If another client has changed a key that `body` has read, `body` runs again, so
+    /// it should have no other side effects.
     public nonisolated(nonsending) func transaction<Result>(
         _ body: (inout DecreeTransaction) async throws -> Result
     ) async throws -> Result {

@@ -54,13 +54,13 @@ public struct DecreeTransaction: Sendable {
     /// Deletes a key at the end of the transaction.
     public mutating func delete(_ key: String) { writes[key] = Write(value: nil, timeToLive: .unlimited) }
 
-    /// False if somebody has changed a key since it was read. Then nothing has happened.
+    /// Returns false, and changes nothing, if a key has changed since it was read.
     func commit() async throws(DecreeError) -> Bool {
         var commands: [Command] = []
         for (key, write) in writes.sorted(by: { $0.key < $1.key }) {
             commands.append(.mutation(write.mutation(of: try store.bytes(of: key, value: write.value ?? []))))
         }
-        // A single value is of one moment anyway.
+        // A single read is atomic anyway.
         guard !commands.isEmpty || read.count > 1 else { return true }
         let transaction = Transaction(conditions: read.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }, commands: commands)
         let command: Command = commands.isEmpty ? .query(.transaction(transaction)) : .mutation(.transaction(transaction))

@@ -24,8 +24,7 @@ struct Apply: ParsableCommand {
     @OptionGroup var login: Login
 
     func run() throws {
-        var change = try ClusterChange(
-            configurationPath: config, access: login.access(endpoint: ""), epoch: epoch, waitSeconds: wait, say: printNow)
+        var change = try ClusterChange(configurationPath: config, access: login.access(endpoint: ""), epoch: epoch, waitSeconds: wait)
         if try change.showPlan(), !plan { try change.run() }
     }
 }

@@ -14,6 +14,6 @@ struct Backup: ParsableCommand {
     var out: String
 
     func run() throws {
-        try ClusterBackup(access: connection.access, out: out, say: printNow).run()
+        try ClusterBackup(access: connection.access, out: out).run()
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Node
+import Operator
 
 struct Check: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -13,7 +13,7 @@ struct Connection: ParsableArguments {
     var access: NodeAccess { get throws(ExitFailure) { try login.access(endpoint: endpoint) } }
 }
 
-/// As whom a command asks.
+/// The credentials of a command.
 struct Login: ParsableArguments {
     @Option(help: ArgumentHelp("Who asks, where the cluster has users. The password comes from DECREE_PASSWORD.", valueName: "name"))
     var user: String?
@@ -26,7 +26,7 @@ struct Login: ParsableArguments {
     }
 }
 
-/// What a command needs where the cluster encrypts.
+/// The options for a cluster with TLS.
 struct TLSOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The authority's certificate, where the cluster encrypts.", valueName: "authority.pem"))
     var tls: String?

@@ -20,7 +20,7 @@ struct Decree: AsyncParsableCommand {
 
     /// A command that fails prints the reason on one line, and exits with one of the codes of sysexits.h.
     static func main() async {
-        Surroundings.openStandardStreams()
+        ProcessSetup.openStandardStreams()
         do {
             var command = try parseAsRoot()
             if var command = command as? any AsyncParsableCommand {

@@ -18,7 +18,7 @@ struct Replace: ParsableCommand {
     var wait = 60
 
     func run() throws {
-        var replacement = try Replacement(access: connection.access, node: node, waitSeconds: wait, say: printNow)
+        var replacement = try Replacement(access: connection.access, node: node, waitSeconds: wait)
         try replacement.run()
     }
 }

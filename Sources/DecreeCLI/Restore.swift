@@ -23,6 +23,6 @@ struct Restore: ParsableCommand {
     var data: String
 
     func run() throws {
-        try NodeRestore(backup: from, configurationPath: config, nodeName: node, directory: data, say: printNow).run()
+        try NodeRestore(backup: from, configurationPath: config, nodeName: node, directory: data).run()
     }
 }

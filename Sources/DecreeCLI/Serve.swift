@@ -43,10 +43,9 @@ struct Serve: AsyncParsableCommand {
                 LineOutput.standardError.write("decree: \($0)")
             }
         }
-        try await NodeProcess(
+        try await NodeProcess.run(
             configurationPath: config, nodeName: node, directory: data, eventLoops: eventLoops, stopsWhenInputEnds: untilInputEnds,
-            log: LogSettings(form: logFormat, level: logLevel)
-        ).run()
+            logSettings: LogSettings(form: logFormat, level: logLevel))
     }
 }
 

@@ -17,5 +17,5 @@ struct Trust: ParsableCommand {
     @Option(help: ArgumentHelp("Only this shard; without it all whose tables differ.", valueName: "name"))
     var shard: String?
 
-    func run() throws { try TableTrust(access: connection.access, node: node, shard: shard).run(say: printNow) }
+    func run() throws { try TableTrust.run(access: connection.access, node: node, shard: shard) }
 }

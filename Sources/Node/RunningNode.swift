@@ -18,14 +18,13 @@ package final class RunningNode: Sendable {
     private let polling: Task<Void, Never>
     private let watching: Task<Void, Never>
     private let log: Logger
-    private let isStopped = Mutex(false)
+    private let isStopped: Atomic<Bool> = Atomic(false)
 
-    /// `manager` is told which shards the node leads. `startAgain` is called once the settings are other ones, and has to stop this node and start it
-    /// again. Without it, the node keeps its settings. Without `eventLoops`, their
-    /// number follows the cores.
+    /// `manager` is notified of the shards that the node leads. `restart` is called when the settings change, and has to restart this node. Without it, the
+    /// node keeps its settings. `eventLoops` defaults to a number that depends on the cores.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        startAgain: (@Sendable () -> Void)? = nil
+        restart: (@Sendable () -> Void)? = nil
     ) async throws(ExitFailure) {
         let (loopCount, range) = (eventLoops ?? LoopPlacement.defaultCount(), LoopPlacement.countRange)
         guard range.contains(loopCount) else {
@@ -68,23 +67,19 @@ package final class RunningNode: Sendable {
         self.log = log
         watching = Self.watch(access, runtime, log)
         self.requests = requests
-        let follower = MapFollower(configuration, parts, runtime, startAgain: startAgain)
+        let follower = MapFollower(configuration, parts, runtime, restart: restart)
         following = Task { await follower.run() }
         polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
     }
 
-    /// Carries out a command of this process, for any key of the cluster.
+    /// Executes a command from this process, for any key of the cluster.
     package func execute(_ command: Command) async -> ServiceReply {
         await runtime.execute(command, at: .shards)
     }
 
-    /// Hands leadership over, answers what is under way and closes the files. Only the first call does it.
+    /// Hands leadership over, answers the requests in flight and closes the files. Later calls do nothing.
     package func stop() async {
-        let isFirst = isStopped.withLock { isStopped in
-            defer { isStopped = true }
-            return !isStopped
-        }
-        guard isFirst else { return }
+        guard !isStopped.exchange(true, ordering: .relaxed) else { return }
         watching.cancel()
         polling.cancel()
         requests.finish()
@@ -96,7 +91,7 @@ package final class RunningNode: Sendable {
 
     /// Until the task is cancelled.
     private static func watch(_ access: AccessFiles, _ runtime: NodeRuntimeHandle, _ log: Logger) -> Task<Void, Never> {
-        access.encryption.map { tellExpiry($0, log) }
+        access.encryption.map { logExpiry($0, log) }
         return Task {
             await access.watch { change in
                 switch change {
@@ -105,14 +100,14 @@ package final class RunningNode: Sendable {
                     log.notice("the users have been read again")
                 case .certificates:
                     log.notice("the certificates have been read again; new connections use them")
-                    access.encryption.map { tellExpiry($0, log) }
+                    access.encryption.map { logExpiry($0, log) }
                 case .problem(let text): log.error("\(text)")
                 }
             }
         }
     }
 
-    private static func tellExpiry(_ encryption: Encryption, _ log: Logger) {
+    private static func logExpiry(_ encryption: Encryption, _ log: Logger) {
         guard encryption.expiresAt.timeIntervalSinceNow > 0 else {
             return log.error("this node's certificate has expired, so peers and clients refuse it: make new ones with decree certificates")
         }

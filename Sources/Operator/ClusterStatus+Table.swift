@@ -12,9 +12,9 @@ extension ClusterStatus {
             table.append([[shard, "keys: \(keys(of: shard))", "level \(level(of: shard))", ""]] + nodes.map { cell($0, shard) })
         }
         table.append([["peers"]] + nodes.map { $0.status?.peers.map(text) ?? [""] })
-        let silent = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
+        let unreachable = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
         let lines = [mapLine, upgrade].compactMap(\.self) + findingsOfChanges.map { "\($0.text) \($0.advice)" }
-        return table.text() + (lines + withMap.disputes + silent + withMap.olderCopies).map { PrintableText.line($0) + "\n" }.joined()
+        return table.text() + (lines + withMap.disputes + unreachable + withMap.olderCopies).map { PrintableText.line($0) + "\n" }.joined()
     }
 
     /// One line for each replica whose directory is an older copy, with what to do.

@@ -1,15 +1,15 @@
 import Foundation
 import Sharding
 
-/// What the commands of `decree` print. Control characters are escaped.
+/// The output of the `decree` commands. Control characters are escaped.
 ///
-/// Text leaves at once, even into a file or a pipe. `print` would buffer it there, and to flush every stream would mean to wait for a thread that
-/// reads standard input.
+/// Writes are unbuffered. `print` would buffer output to a file or a pipe, and flushing all streams would wait for the thread that reads standard input.
 package enum StandardOutput {
-    package static func write(line: String) { put(PrintableText.line(line) + "\n") }
-
     /// `lines` has its own line feeds, also at its end.
     package static func write(lines: String) { put(PrintableText.lines(lines)) }
 
-    private static func put(_ text: String) { try? FileHandle.standardOutput.write(contentsOf: Data(text.utf8)) }
+    fileprivate static func put(_ text: String) { try? FileHandle.standardOutput.write(contentsOf: Data(text.utf8)) }
 }
+
+/// Prints one line at once, even if standard output is a pipe.
+package func printNow(_ line: String) { StandardOutput.put(PrintableText.line(line) + "\n") }

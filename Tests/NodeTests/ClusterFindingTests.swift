@@ -34,14 +34,14 @@ import Testing
     }
 
     /// Nil: the node does not answer.
-    private func findings(_ reports: [String?], silence: [String: String] = [:]) throws -> [String] {
+    private func findings(_ reports: [String?], downSince: [String: String] = [:]) throws -> [String] {
         let answers = reports.enumerated().map { place, report in
             let rest = report.map { "\"status\": \($0)" } ?? #""error": "Connection refused""#
             return #"{"name": "dc\#(place + 1)", "datacenter": "D\#(place + 1)", "client": "h:\#(place + 1)", \#(rest)}"#
         }
         let text = #"{"cluster": "demo", "nodes": [\#(answers.joined(separator: ","))]}"#
         let cluster = try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8))
-        return cluster.findings(silence: silence).map { "\($0.weight): \($0.text)" }
+        return cluster.findings(downSince: downSince).map { "\($0.weight): \($0.text)" }
     }
 
     private func missing(_ report: String) throws -> [String] {
@@ -56,7 +56,7 @@ import Testing
     @Test func theWorstComesFirst() throws {
         let alone = status("dc3", role: "follower", leader: nil)
         #expect(
-            try findings([nil, nil, alone], silence: ["dc1": "noon", "dc2": "one"]) == [
+            try findings([nil, nil, alone], downSince: ["dc1": "noon", "dc2": "one"]) == [
                 "failure: shard1 has no leader: its commands wait.", "warning: D1 (dc1) does not answer since noon: Connection refused.",
                 "warning: D2 (dc2) does not answer since one: Connection refused.",
             ])

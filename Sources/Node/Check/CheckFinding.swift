@@ -1,10 +1,10 @@
 import ClusterFile
 
-/// One thing that `decree check` has looked at, on one line.
+/// One result of `decree check`, printed as one line.
 package struct CheckFinding: Hashable, Sendable, CustomStringConvertible {
     package enum Severity: Hashable, Sendable {
         case sound
-        /// The node starts, but somebody may not expect what it does then.
+        /// The node starts, but its behaviour may be unexpected.
         case note
         /// The node would not start, and end with this exit code.
         case problem(code: Int32)

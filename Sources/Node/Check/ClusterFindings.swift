@@ -1,6 +1,6 @@
 import Sharding
 
-/// What a cluster file says, and what may surprise its author.
+/// Summarizes a cluster file, and warns about surprising consequences.
 enum ClusterFindings {
     private static let gapsShownMax = 4
 
@@ -10,9 +10,9 @@ enum ClusterFindings {
         }
         let shards = cluster.shards.map { shard in
             let leader = shard.preferredLeader.flatMap(cluster.node)?.name
-            let places = shard.nodes.map { ", on " + $0.compactMap { cluster.node($0)?.name }.joined(separator: ", ") } ?? ""
+            let names = shard.nodes.map { ", on " + $0.compactMap { cluster.node($0)?.name }.joined(separator: ", ") } ?? ""
             let source = cluster.shards.first { $0.id == shard.source }.map { ", which come from \($0.name)" } ?? ""
-            return CheckFinding.sound("\(shard.name): keys \(shard.keys.text)" + source + places + (leader.map { ", led by \($0)" } ?? ""))
+            return CheckFinding.sound("\(shard.name): keys \(shard.keys.text)" + source + names + (leader.map { ", led by \($0)" } ?? ""))
         }
         return [size(of: cluster)] + nodes + shards + neededDatacenters(of: cluster) + [missingKeys(of: cluster)].compactMap { $0 }
     }
@@ -34,9 +34,9 @@ enum ClusterFindings {
         guard Set(cluster.nodes.map(\.datacenter)).count > 1 else { return [] }
         var lost: [String: [String]] = [:]
         for shard in cluster.shards {
-            let places = cluster.nodes(of: shard).compactMap { cluster.node($0)?.datacenter }
-            for (datacenter, count) in Dictionary(grouping: places, by: \.self).mapValues(\.count)
-            where places.count - count < majority(of: places.count) { lost[datacenter, default: []].append(shard.name) }
+            let datacenters = cluster.nodes(of: shard).compactMap { cluster.node($0)?.datacenter }
+            for (datacenter, count) in Dictionary(grouping: datacenters, by: \.self).mapValues(\.count)
+            where datacenters.count - count < majority(of: datacenters.count) { lost[datacenter, default: []].append(shard.name) }
         }
         return lost.sorted { $0.key < $1.key }.map { datacenter, shards in
             if cluster.shards.allSatisfy({ $0.nodes == nil }) {

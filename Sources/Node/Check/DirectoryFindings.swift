@@ -4,26 +4,28 @@ import Paxos
 import Sharding
 import Storage
 
-/// Whose a node's directory is, whether a node could start there, and how much room its disk has.
+/// Checks a node's directory: its owner, whether the node could start there, and the disk's free space.
 struct DirectoryFindings {
     let all: [CheckFinding]
     /// A node runs there.
     let isInUse: Bool
 
     init(of directory: String, cluster: ClusterDescription, node: NodeDescription) {
-        // A node makes its directory, but not the one around it.
-        let place = access(directory, F_OK) == 0 ? directory : Self.parent(of: directory)
-        var user: CheckFinding?
+        // A node creates its directory, but not the parent.
+        let existingPath = access(directory, F_OK) == 0 ? directory : Self.parent(of: directory)
+        var lockHolder: CheckFinding?
         var findings: [CheckFinding] = []
         do throws(ExitFailure) {
-            try Self.checkIsWritable(place)
-            if place == directory { user = try Self.user(of: directory, cluster) }
+            try Self.checkIsWritable(existingPath)
+            if existingPath == directory { lockHolder = try Self.lockHolder(of: directory, cluster) }
             findings = try Self.replicas(in: directory, cluster, node)
         } catch {
             findings = [.problem(error)]
         }
-        isInUse = user != nil
-        all = [user].compactMap { $0 } + findings + [Self.room(in: place, reserve: cluster.settings.diskReserveBytes)].compactMap { $0 }
+        isInUse = lockHolder != nil
+        all =
+            [lockHolder].compactMap { $0 } + findings
+            + [Self.freeSpace(in: existingPath, reserve: cluster.settings.diskReserveBytes)].compactMap { $0 }
     }
 
     /// The directory in which `directory` lies.
@@ -34,17 +36,17 @@ struct DirectoryFindings {
     }
 
     private static func checkIsWritable(_ path: String) throws(ExitFailure) {
-        // With the dot at its end it must be a directory.
+        // The trailing dot makes the call fail for anything but a directory.
         guard access(path + "/.", W_OK | X_OK) != 0 else { return }
         guard errno != ENOENT else { throw .inputOutput("\(path) is missing: make it first, since a node makes only its own directory") }
         throw .inputOutput("this user can't write into \(path): \(String(cString: strerror(errno)))")
     }
 
     /// The process that uses the directory, if there is one.
-    private static func user(of directory: String, _ cluster: ClusterDescription) throws(ExitFailure) -> CheckFinding? {
+    private static func lockHolder(of directory: String, _ cluster: ClusterDescription) throws(ExitFailure) -> CheckFinding? {
         do throws(StorageError) {
             try NodeStorage.checkFits(directory, cluster)
-            // The lock is given back at once, so that it keeps no node from starting.
+            // The lock is released at once, so that it does not keep a node from starting.
             _ = try NodeLock(reading: directory)
             return nil
         } catch {
@@ -93,9 +95,9 @@ struct DirectoryFindings {
         return replica.stage == .notMember ? .note("\(text), and does not vote: run decree replace") : .sound(text)
     }
 
-    private static func room(in place: String, reserve: Int) -> CheckFinding? {
+    private static func freeSpace(in existingPath: String, reserve: Int) -> CheckFinding? {
         var status = statvfs()
-        guard statvfs(place, &status) == 0 else { return nil }
+        guard statvfs(existingPath, &status) == 0 else { return nil }
         let free = UInt64(status.f_bavail) * UInt64(status.f_frsize)
         let text = "\(free >> 20) MiB are free on the disk"
         return free < UInt64(reserve) ? .note("\(text), less than disk-reserve (\(reserve >> 20) MiB): writes are refused") : .sound(text)

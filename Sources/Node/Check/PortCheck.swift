@@ -3,7 +3,7 @@ import NIOCore
 package import Sharding
 import Sockets
 
-/// Whether a server could have a port now. The port is bound for a moment, and nobody can connect to it meanwhile.
+/// Checks whether a server could bind a port now. The check binds it briefly, and never listens.
 package enum PortCheck {
     enum NetworkProtocol: String {
         case tcp = "TCP"
@@ -12,11 +12,11 @@ package enum PortCheck {
 
     package static func isFree(_ address: Address) -> Bool { problem(with: address, .tcp) == nil }
 
-    /// Why a node could not listen at `address`, for the end of a line. Nil if it could.
+    /// The reason why a node could not listen at `address`. Nil if it could.
     static func problem(with address: Address, _ networkProtocol: NetworkProtocol) -> String? {
         let addresses: [SocketAddress]
         do throws(LookupProblem) { addresses = try NameLookup.blocking(address) } catch { return "\(error)" }
-        // A node takes datagrams at the first address of a name, and connections at all that the machine has.
+        // A node binds UDP to the first address of a name, and TCP to all of its local addresses.
         let codes = addresses.prefix(networkProtocol == .udp ? 1 : addresses.count).map { result(ofBinding: $0, networkProtocol) }
         let code = codes.first { $0 != 0 && !Listening.isMissing($0) } ?? (codes.contains(0) ? 0 : codes.first ?? EADDRNOTAVAIL)
         return code == 0 ? nil : Listening.reason(code)
@@ -30,7 +30,7 @@ package enum PortCheck {
         guard socket >= 0 else { return errno }
         defer { close(socket) }
         var yes: Int32 = 1
-        // As a server does: connections that an earlier process has left are in nobody's way. For datagrams it would hide another process.
+        // Like the server, ignore connections in TIME_WAIT. For UDP, the option would hide another process that has the port.
         if networkProtocol == .tcp { setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size)) }
         return address.withSockAddr { bind(socket, $0, socklen_t($1)) } == 0 ? 0 : errno
     }

@@ -4,11 +4,10 @@ import Replica
 package import Sharding
 package import Storage
 
-/// Holds the ranges of a cluster file against what shards have stored, so that no file hides an acknowledged key (docs/protocol.md, "A shard's
-/// range").
+/// Compares a cluster file's ranges with the shards' stored keys, so that no file hides an acknowledged key (docs/protocol.md, "A shard's range").
 package struct RangeCheck {
     private let cluster: ClusterDescription
-    /// The shards that are to be here. Those without a value have no files yet.
+    /// The shards that belong on this node. The value is nil for a shard without files.
     private let shards: [ShardID: StoredKeys?]
 
     package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeys?]) {

@@ -2,8 +2,7 @@ import ClusterFile
 import Gateway
 import Sharding
 
-/// `decree check`: whether a cluster file is sound, and whether a node would start with it on this machine. It reads the file with the code that the
-/// node uses, and changes nothing.
+/// `decree check`: whether a cluster file is valid, and whether a node would start with it on this machine. It uses the node's own code, and changes nothing.
 package struct StartCheck {
     package let findings: [CheckFinding]
 
@@ -30,7 +29,7 @@ package struct StartCheck {
             let access = try Self.access(configurationPath, cluster, node)
             let directoryFindings = directory.map { DirectoryFindings(of: $0, cluster: cluster, node: node) }
             let ports = directoryFindings?.isInUse == true ? [] : Self.ports(of: node, cluster.settings)
-            // In the order in which a node comes across them, so that the first problem is the one that would end it.
+            // The order is that of a node's start, so the first problem is the one that would end the node.
             findings =
                 ClusterFindings.all(of: cluster) + [access] + (directoryFindings?.all ?? []) + ports + [
                     Self.openFiles(cluster, node, directory: directory ?? "")
@@ -40,7 +39,7 @@ package struct StartCheck {
         }
     }
 
-    /// The node's certificates, and who gets in.
+    /// Checks the node's certificates and users.
     private static func access(
         _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription
     ) throws(ExitFailure) -> CheckFinding {

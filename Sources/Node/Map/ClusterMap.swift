@@ -2,12 +2,12 @@ package import ClusterFile
 import Foundation
 import Sharding
 
-/// What the cluster has agreed to be (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
+/// The cluster's agreed configuration (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
 package struct ClusterMap: Codable, Hashable, Sendable {
     /// Grows with each change of the rows.
     package var epoch: Int
     package var rows: ClusterRows
-    /// What `decree apply` has begun and not finished.
+    /// Describes a `decree apply` that has not finished.
     package var change: String?
 
     /// The map begins with the file of any node. The files of others may differ on purpose, so this epoch changes no node.
@@ -32,7 +32,7 @@ package struct ClusterMap: Codable, Hashable, Sendable {
 /// A node's copy of the map, from which it starts.
 package struct MapCopy: Codable, Hashable, Sendable {
     package var map: ClusterMap
-    /// The node's cluster file when it took the map. What differs from this later is an operator's edit.
+    /// The node's cluster file when it adopted the map. Any later difference is an operator's edit.
     var file: ClusterRows
 
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/copy.json" }

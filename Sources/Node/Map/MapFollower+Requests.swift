@@ -5,7 +5,7 @@ import Routing
 import Sharding
 import Storage
 
-/// What a cluster file would mean for a node: the answer to `DECREE MAP CHECK`.
+/// The effect that a cluster file would have on a node: the reply to `DECREE MAP CHECK`.
 package enum FileEffect: String {
     case same, live, restart
 }
@@ -14,14 +14,14 @@ extension MapFollower {
     func reply(to request: NodeRequest) async -> AdministrationReply {
         do throws(ExitFailure) {
             switch request {
-            case .map(let words): return try await reply(toMap: words.first?.uppercased(), Array(words.dropFirst()))
+            case .map(let arguments): return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
             case .middle(let shard): return .bytes(try middle(of: shard))
             case .takeClusterFile(let text):
-                guard startAgain != nil else {
+                guard restart != nil else {
                     throw .configuration("this node runs inside another program, whose files it leaves alone: use decree apply")
                 }
                 let file = try ParsedFile(text: text)
-                try await takeUp(try configuration.changed(to: file), edit: file)
+                try await adopt(try configuration.changed(to: file), edit: file)
                 restartIfNeeded()
                 return .done
             }
@@ -30,16 +30,16 @@ extension MapFollower {
         }
     }
 
-    private func reply(toMap verb: String?, _ words: [String]) async throws(ExitFailure) -> AdministrationReply {
-        switch (verb, words.count) {
+    private func reply(toMap verb: String?, _ arguments: [String]) async throws(ExitFailure) -> AdministrationReply {
+        switch (verb, arguments.count) {
         case (nil, 0): return .bytes(Array(JSONText.of(try await current()).utf8))
-        case ("CHECK", 1): return .bytes(Array(try effect(of: try ParsedFile(text: words[0])).rawValue.utf8))
-        case ("SET", 2): try await set(try ClusterMap(json: words[1]), atEpoch: words[0])
-        case ("TAKE", 1): try await follow(try ClusterMap(json: words[0]))
-        case ("TAKE", 2): return try await take(try ClusterMap(json: words[0]), try ParsedFile(text: words[1]))
+        case ("CHECK", 1): return .bytes(Array(try effect(of: try ParsedFile(text: arguments[0])).rawValue.utf8))
+        case ("SET", 2): try await set(try ClusterMap(json: arguments[1]), atEpoch: arguments[0])
+        case ("TAKE", 1): try await follow(try ClusterMap(json: arguments[0]))
+        case ("TAKE", 2): return try await take(try ClusterMap(json: arguments[0]), try ParsedFile(text: arguments[1]))
         case ("FINISH", 1):
             let former = try await current()
-            guard String(former.epoch) == words[0] else { throw ClusterMap.conflict }
+            guard String(former.epoch) == arguments[0] else { throw ClusterMap.conflict }
             if former.change != nil { try await replace(former, with: ClusterMap(epoch: former.epoch, rows: former.rows)) }
         default: throw .usage("write DECREE MAP [CHECK file | SET epoch map | TAKE map [file] | FINISH epoch], or use decree apply")
         }
@@ -53,7 +53,7 @@ extension MapFollower {
 
     private func effect(of file: ParsedFile) throws(ExitFailure) -> FileEffect {
         let next = try configuration.changed(to: file)
-        if startAgain != nil, started.needsRestart(for: next.cluster) { return .restart }
+        if restart != nil, started.needsRestart(for: next.cluster) { return .restart }
         return next.rows == configuration.rows ? .same : .live
     }
 
@@ -73,18 +73,18 @@ extension MapFollower {
         guard try await table.replace(former, with: map) else { throw ClusterMap.conflict }
     }
 
-    /// Stores the file that a map was made from, and starts again if the settings are new. The node does not need the file.
+    /// Stores the file that a map was made from, and restarts the node if its settings have changed. The node can also start without the file.
     private func take(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
         guard map.epoch >= epoch else { throw ClusterMap.conflict }
         guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }
         var (next, reply) = (try configuration.changed(to: file), AdministrationReply.done)
-        if startAgain != nil, next.file.rows != file.rows {
+        if restart != nil, next.file.rows != file.rows {
             do throws(ExitFailure) {
                 try file.store(at: next.path)
                 next.file = file
             } catch { reply = .progress("keeps its former cluster file, and starts from its copy of the map: \(error)") }
         }
-        try await takeUp(next, map: map)
+        try await adopt(next, map: map)
         restartIfNeeded()
         return reply
     }

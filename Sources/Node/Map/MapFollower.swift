@@ -3,30 +3,30 @@ import Logging
 import Replica
 import Sharding
 
-/// Keeps a running node in line with the map, and answers operators' requests about it. It does one thing at a time, in `run`.
+/// Applies the map's changes to a running node, and answers operators' requests about the map. `run` handles one event at a time.
 actor MapFollower {
     private(set) var configuration: NodeConfiguration
     let table: MapTable
-    /// Stops the node and starts it again. Nil in a program that can't do that.
-    let startAgain: (@Sendable () -> Void)?
+    /// Restarts the node. Nil for an embedded node.
+    let restart: (@Sendable () -> Void)?
     private let parts: NodeParts
     private let runtime: NodeRuntimeHandle
     private var port: MonitoringPort?
-    /// Why the newest map could not be taken up.
+    /// Why the node could not adopt the newest map.
     private var failure: String?
     private var shown: StatusDocument.Map?
     private var isRestarting = false
 
-    init(_ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, startAgain: (@Sendable () -> Void)?) {
+    init(_ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, restart: (@Sendable () -> Void)?) {
         self.configuration = configuration
         self.parts = parts
         self.runtime = runtime
-        self.startAgain = startAgain
+        self.restart = restart
         table = MapTable(runtime)
         port = Self.openPort(configuration, parts, runtime)
     }
 
-    /// Its settings hold until the node starts again.
+    /// The cluster as of the node's start. Its settings apply until a restart.
     var started: ClusterDescription { parts.groups.cluster }
     var epoch: Int { configuration.copy?.map.epoch ?? 0 }
 
@@ -53,7 +53,7 @@ actor MapFollower {
     func follow(_ map: ClusterMap) async throws(ExitFailure) {
         if map.epoch > max(epoch, ClusterMap.firstEpoch) {
             let next = try configuration.changed(to: map.rows)
-            try await takeUp(next, map: map)
+            try await adopt(next, map: map)
             parts.log.notice("runs with epoch \(map.epoch) of the map")
         } else if map.epoch > epoch {
             try keep(MapCopy(map: map, file: configuration.file.rows))
@@ -64,12 +64,12 @@ actor MapFollower {
         if map.epoch == epoch { failure = nil }
     }
 
-    /// With `map`, what the file says so far is no edit any more. `edit` takes the place of the file, and holds whatever the map says.
-    func takeUp(_ changed: NodeConfiguration, map: ClusterMap? = nil, edit: ParsedFile? = nil) async throws(ExitFailure) {
+    /// With `map`, the current file becomes the baseline for later edits. `edit` replaces the file, and overrides the map.
+    func adopt(_ changed: NodeConfiguration, map: ClusterMap? = nil, edit: ParsedFile? = nil) async throws(ExitFailure) {
         var next = changed
         let former = configuration.node
         do throws(ExitFailure) {
-            // Nothing is stored that the node could not start with. And no new replica is made before a start would know its shard.
+            // The ports move first, so the node stores only what it could start with. The files come before any new replica, so a restart knows its shard.
             try await runtime.movePorts(from: former, to: next.node)
             if let map { try keep(MapCopy(map: map, file: next.file.rows)) }
             if let edit {
@@ -93,9 +93,9 @@ actor MapFollower {
     }
 
     func restartIfNeeded() {
-        guard let startAgain, started.needsRestart(for: configuration.cluster) else { return }
+        guard let restart, started.needsRestart(for: configuration.cluster) else { return }
         isRestarting = true
-        startAgain()
+        restart()
     }
 
     private var hasNewSettings: Bool { started.needsRestart(for: configuration.cluster.withAccess(of: started)) }
@@ -103,8 +103,8 @@ actor MapFollower {
     private func found(_ map: ClusterMap) async {
         do throws(ExitFailure) {
             try await follow(map)
-            // During a change, `decree apply` restarts the nodes one after the other. This one has missed its turn.
-            guard hasNewSettings, startAgain != nil, configuration.copy?.map.change == nil else { return }
+            // During a change, `decree apply` restarts the nodes one by one. A node that it has missed restarts by itself afterwards.
+            guard hasNewSettings, restart != nil, configuration.copy?.map.change == nil else { return }
             let next = try NodeConfiguration(path: configuration.path, nodeName: parts.node.name, directory: configuration.directory)
             _ = try AccessFiles.read(next.path, next.cluster, next.node)
             restartIfNeeded()
@@ -115,7 +115,7 @@ actor MapFollower {
         }
     }
 
-    /// An edit that agrees with the map is none any more. Otherwise nobody would notice if it were taken back.
+    /// An edit that the map has adopted joins the baseline. Otherwise reverting it in the file would go unnoticed.
     private func forgetAppliedEdits() {
         guard var copy = configuration.copy, copy.map.epoch > ClusterMap.firstEpoch else { return }
         parts.log.notice("runs with epoch \(epoch) of the map\(edits.map { "; \($0)" } ?? "")")

@@ -24,7 +24,7 @@ struct MapTable: Sendable {
         return ClusterMap(epoch: epoch, rows: ClusterRows(values: rows), change: head[Self.changeKey])
     }
 
-    /// False if the map is not at the epoch of `former` any more. Nothing has happened then.
+    /// A compare-and-swap: returns false, and changes nothing, if the map has left the epoch of `former`.
     func replace(_ former: ClusterMap?, with next: ClusterMap) async throws(ExitFailure) -> Bool {
         let (before, after) = (former.map(Self.values) ?? [:], Self.values(next))
         let commands = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted().map { name -> Command in
@@ -43,7 +43,7 @@ struct MapTable: Sendable {
     func watch(beginningWith first: ClusterMap, found: @Sendable (ClusterMap) -> Void) async {
         var known: ClusterMap?
         repeat {
-            // A replica here answers without a message.
+            // A local replica answers without a network message.
             var map = known == nil ? nil : try? await read(known: known, isLocal: true)
             if map == nil { map = try? await read(known: known, orBeginWith: first) }
             known = map ?? known

@@ -1,7 +1,7 @@
 import ClusterFile
 import Sharding
 
-/// What a node runs with: its copy of the map, the edits of its cluster file since then, and that file's `tls` and users.
+/// A node's effective configuration: its copy of the map, later edits of its cluster file, and that file's `tls` and users.
 struct NodeConfiguration: Sendable {
     let path: String
     let directory: String
@@ -28,12 +28,12 @@ struct NodeConfiguration: Sendable {
     /// For `DECREE CONFIG`.
     var text: String { rows == file.rows ? file.text : rows.text(withAccessOf: file.text) }
 
-    /// What this node writes into an empty map. A map that was lost goes on from a copy.
+    /// The value that this node writes into an empty map. After the loss of the map, that is the node's copy.
     var firstMap: ClusterMap {
         if let map = copy?.map, map.epoch > ClusterMap.firstEpoch { map } else { ClusterMap(epoch: ClusterMap.firstEpoch, rows: rows) }
     }
 
-    /// The same with other rows, and with the file as it is on the disk now. Throws if the running node can't go on with them.
+    /// Returns the configuration with other rows and the file as it is on disk now. Throws if the running node can't adopt it.
     func changed(to rows: ClusterRows) throws(ExitFailure) -> NodeConfiguration {
         var next = self
         next.rows = rows
@@ -43,7 +43,7 @@ struct NodeConfiguration: Sendable {
         guard let own = next.cluster.node(node.id) else { throw .configuration("\(node.name) has been removed: stop that node") }
         next.node = own
         for (address, networkProtocol) in next.ports {
-            // A port that the node holds itself is in use. Only the host can be tried then.
+            // The node holds this port itself, so only the host can be tested.
             let isHeld = ports.contains { $0.address.port == address.port && $0.networkProtocol == networkProtocol }
             if isHeld, ports.contains(where: { $0.address == address }) { continue }
             guard let problem = PortCheck.problem(with: isHeld ? Address(host: address.host, port: 0) : address, networkProtocol) else {
@@ -55,11 +55,11 @@ struct NodeConfiguration: Sendable {
         return next
     }
 
-    /// The same for a file that a client has sent.
+    /// Returns the configuration for a file that a client has sent.
     func changed(to sent: ParsedFile) throws(ExitFailure) -> NodeConfiguration {
         let next = try changed(to: sent.rows)
-        // A client must not choose which files of this machine the node reads, or who gets in. The file on the disk counts, since users
-        // may have been changed there after the start.
+        // A client must not choose the users, or which local files the node reads. The comparison is with the file on disk, since its users may have changed
+        // after the start.
         guard try ParsedFile(path: path).cluster.hasAccess(of: sent.cluster) else {
             throw .configuration("tls and users change only on the node's own machine: put the new file at \(path) there, and try again")
         }

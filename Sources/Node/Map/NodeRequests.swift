@@ -21,7 +21,7 @@ final class NodeRequests: Sendable {
         guard case .enqueued = queue.continuation.yield(.request(request, answer: answer)) else { return answer(Self.busy) }
     }
 
-    /// A full queue drops it. It comes again.
+    /// A full queue drops the map. The next poll finds it again.
     func found(_ map: ClusterMap) { queue.continuation.yield(.found(map)) }
 
     func finish() {

@@ -1,12 +1,12 @@
-/// Something that an operator should know of a cluster, and what to do about it.
+/// A condition of the cluster that an operator should know about, with advice.
 package struct ClusterFinding: Codable, Hashable, Sendable {
     /// Ascending: the worst is the last.
     package enum Weight: String, Codable, Hashable, Sendable, CaseIterable {
-        /// It passes by itself.
+        /// The condition resolves by itself.
         case passing
-        /// The cluster serves, and somebody has to do something.
+        /// The cluster serves, but needs an operator's action.
         case warning
-        /// Some commands are not carried out.
+        /// Some commands fail or wait.
         case failure
     }
 
@@ -34,19 +34,19 @@ extension ClusterFinding {
 }
 
 extension ClusterStatus {
-    /// The worst first. `silence` says of each node that does not answer since when.
-    package func findings(silence: [String: String]) -> [ClusterFinding] {
-        let all = shardNames.enumerated().flatMap { row($0).findingsOfShard($1) } + nodes.flatMap { findings(of: $0, silence) }
+    /// The most severe finding comes first. `downSince` has the time at which each unreachable node stopped answering.
+    package func findings(downSince: [String: String]) -> [ClusterFinding] {
+        let all = shardNames.enumerated().flatMap { row($0).findingsOfShard($1) } + nodes.flatMap { findings(of: $0, downSince) }
         return (all + findingsOfChanges).worstFirst
     }
 
     // MARK: - Nodes
 
-    private func findings(of node: Answer, _ silence: [String: String]) -> [ClusterFinding] {
+    private func findings(of node: Answer, _ downSince: [String: String]) -> [ClusterFinding] {
         let name = "\(node.datacenter) (\(node.name))"
         guard let status = node.status else {
             let reason = node.error ?? "no answer"
-            guard let since = silence[node.name] else {
+            guard let since = downSince[node.name] else {
                 return [
                     .init(
                         weight: .warning, text: "\(name) runs, but its page can't be read from here: \(reason).",
@@ -81,7 +81,7 @@ extension ClusterStatus {
         if let text = shard.olderCopy {
             return .init(weight: .warning, text: "\(name), \(shard.name): this replica does not vote.", advice: "What to do: \(text).")
         }
-        if shard.role == "stranger", !hasPlace(node.name, shard.name) {
+        if shard.role == "stranger", !isMember(node.name, shard.name) {
             return .init(
                 weight: .warning, text: "\(name) has a replica of \(shard.name) that the group does without.",
                 advice: "Run decree apply: it gives the replica a place if the cluster file says so, and removes it otherwise.")

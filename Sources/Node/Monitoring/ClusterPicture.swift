@@ -1,4 +1,4 @@
-/// What the page draws: datacenters as columns, shards as rows. `/cluster.json` is this as JSON.
+/// The status page's model, served as `/cluster.json`: datacenters are columns, and shards are rows.
 struct ClusterPicture: Codable, Hashable, Sendable {
     struct Node: Codable, Hashable, Sendable {
         var name: String
@@ -29,7 +29,7 @@ struct ClusterPicture: Codable, Hashable, Sendable {
         var state: String
         /// How many chosen slots it lacks.
         var lag: UInt64
-        /// Of the node's own clients, for this shard.
+        /// The traffic of the node's own clients to this shard.
         var rate: NodeTraffic.Rate?
     }
 
@@ -42,20 +42,20 @@ struct ClusterPicture: Codable, Hashable, Sendable {
 }
 
 extension ClusterPicture {
-    /// `silence` and `traffic` are by the node's name.
-    init(_ status: ClusterStatus, seenFrom node: String, silence: [String: String], traffic: [String: NodeTraffic]) {
+    /// `downSince` and `traffic` are by the node's name.
+    init(_ status: ClusterStatus, seenFrom node: String, downSince: [String: String], traffic: [String: NodeTraffic]) {
         cluster = status.cluster
         self.node = node
         nodes = status.nodes.map { node in
             Node(
                 name: node.name, datacenter: node.datacenter, client: node.client, version: node.status?.version,
-                silentSince: node.status == nil ? silence[node.name] : nil, error: node.error, clients: node.status?.clients,
+                silentSince: node.status == nil ? downSince[node.name] : nil, error: node.error, clients: node.status?.clients,
                 traffic: traffic[node.name])
         }
         shards = status.shardNames.enumerated().map { ordinal, name in
             let row = status.row(ordinal)
             let leader = row.nodes.lazy.compactMap { $0.status?.shards.first }.first { $0.role == "leader" }
-            // The leader's view is of one moment. The nodes' own reports are not, and one of them would always seem to be behind.
+            // The leader's view is consistent. The nodes report at different times, so one of them would always seem to lag.
             let replicas = row.nodes.map { node in
                 let shard = node.status?.shards.first
                 return Replica(
@@ -66,20 +66,20 @@ extension ClusterPicture {
                 name: name, keys: row.keys(of: name), leader: replicas.first(where: \.isLeader)?.node, replicas: replicas)
         }
         let rates = status.nodes.compactMap { node in traffic[node.name].map { (datacenter: node.datacenter, rate: $0.recent) } }
-        findings = (status.findings(silence: silence) + [ClusterFinding.slowness(rates)].compactMap { $0 }).worstFirst
+        findings = (status.findings(downSince: downSince) + [ClusterFinding.slowness(rates)].compactMap { $0 }).worstFirst
     }
 }
 
 extension ClusterStatus {
-    /// The same with a single shard. With a thousand shards, a search through all of them for each cell would take seconds.
+    /// Returns the status of a single shard. With a thousand shards, searching all of them for each cell would take seconds.
     func row(_ ordinal: Int) -> ClusterStatus {
         var row = self
         let name = newestShards[ordinal].name
-        for place in row.nodes.indices {
-            guard let shards = nodes[place].status?.shards else { continue }
+        for index in row.nodes.indices {
+            guard let shards = nodes[index].status?.shards else { continue }
             // A node that is behind the map has fewer shards.
-            let isInPlace = shards.indices.contains(ordinal) && shards[ordinal].name == name
-            row.nodes[place].status?.shards = isInPlace ? [shards[ordinal]] : shards.filter { $0.name == name }
+            let isAtOrdinal = shards.indices.contains(ordinal) && shards[ordinal].name == name
+            row.nodes[index].status?.shards = isAtOrdinal ? [shards[ordinal]] : shards.filter { $0.name == name }
         }
         return row
     }

@@ -2,7 +2,7 @@ import Dispatch
 import Storage
 import Synchronization
 
-/// The sizes of a node's files. A disk that hangs delays only the thread that looks: whoever asks gets what it found last.
+/// Caches the sizes of a node's files. A disk that hangs blocks only the scanning thread, and callers get the last result.
 final class DiskUsage: Sendable {
     struct Sizes: Sendable {
         /// By the shard's name.
@@ -12,8 +12,8 @@ final class DiskUsage: Sendable {
 
     private struct State {
         var sizes = Sizes()
-        var isLooking = false
-        var nextLook = DispatchTime.now()
+        var isScanning = false
+        var nextScan = DispatchTime.now()
     }
 
     private let directory: String
@@ -25,27 +25,27 @@ final class DiskUsage: Sendable {
     init(directory: String, shardNames: [String]) {
         self.directory = directory
         self.shardNames = Mutex(shardNames)
-        look()
+        scan()
     }
 
     var sizes: Sizes { state.withLock { $0.sizes } }
 
     func use(shardNames: [String]) { self.shardNames.withLock { $0 = shardNames } }
 
-    /// Looks again, soon. With many shards a look takes long, and comes more rarely.
+    /// Starts a scan in the background. With many shards a scan takes long, so scans are less frequent.
     func refresh() {
         let isDue = state.withLock { state in
-            guard !state.isLooking, .now() >= state.nextLook else { return false }
-            state.isLooking = true
+            guard !state.isScanning, .now() >= state.nextScan else { return false }
+            state.isScanning = true
             return true
         }
-        if isDue { queue.async { [self] in look() } }
+        if isDue { queue.async { [self] in scan() } }
     }
 
-    private func look() {
+    private func scan() {
         let shardNames = shardNames.withLock { $0 }
         let replicas = Dictionary(uniqueKeysWithValues: shardNames.map { ($0, ReplicaSizes(of: "\(directory)/\($0)", fileSystem)) })
         let sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory))
-        state.withLock { $0 = State(sizes: sizes, nextLook: .now() + .milliseconds(20 * shardNames.count)) }
+        state.withLock { $0 = State(sizes: sizes, nextScan: .now() + .milliseconds(20 * shardNames.count)) }
     }
 }

@@ -6,7 +6,7 @@ import NIOCore
 import Sharding
 import StatusPage
 
-/// Answers the requests to a node's HTTP port. Confined to that port's event loop: what it needs of the node it asks from the node's own.
+/// Answers the requests to a node's HTTP port. It is confined to that port's event loop, and asks the node's loops for their reports.
 final class Monitor {
     /// Asks the node's event loop for a report.
     typealias Collect = @Sendable () -> EventLoopFuture<NodeReport>
@@ -16,12 +16,12 @@ final class Monitor {
     }
 
     /// A node that takes longer than this is not healthy.
-    private static let reportTime = TimeAmount.seconds(2)
-    /// Whatever comes within this time gets the same report, so that many readers take no more of the node's time than one.
+    private static let reportTimeout = TimeAmount.seconds(2)
+    /// A report is cached for this long, so many readers cost the node no more than one.
     private static let reportAge = TimeAmount.seconds(1)
 
     private let eventLoop: any EventLoop
-    /// The times of commands begin anew with new shards.
+    /// New shards reset the latency history.
     var cluster: ClusterDescription { didSet { if cluster.shards.count != oldValue.shards.count { history = TrafficHistory() } } }
     private let node: NodeDescription
     private let disk: DiskUsage
@@ -29,13 +29,13 @@ final class Monitor {
     private let collect: Collect
 
     private var latest: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
-    /// What the node's event loop has been asked for last.
+    /// The last request to the node's event loop.
     private var collected: EventLoopFuture<NodeReport>
     private var isStopped = false
     private var latestPicture: (future: EventLoopFuture<ClusterPicture>, askedAt: NIODeadline)?
     private var history = TrafficHistory()
     /// Since when a peer has not answered this node, by its name.
-    private var silence: [String: String] = [:]
+    private var downSince: [String: String] = [:]
 
     init(
         cluster: ClusterDescription, node: NodeDescription, disk: DiskUsage,
@@ -57,7 +57,7 @@ final class Monitor {
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(Int64(TrafficHistory.stepSeconds))) { [weak self] in self?.start() }
     }
 
-    /// Asks the node for nothing more, and waits for its last answer, which needs this event loop.
+    /// Stops asking the node, and waits for its last reply, which needs this event loop.
     func stop() -> EventLoopFuture<Void> {
         isStopped = true
         return EventLoopFuture.andAllComplete([collected], on: eventLoop)
@@ -81,7 +81,7 @@ final class Monitor {
 
     private func answer(_ make: @escaping (Monitor, NodeReport) -> HTTPAnswer) -> EventLoopFuture<HTTPAnswer> {
         report().assumeIsolated().map { make(self, $0) }.nonisolated().flatMapErrorThrowing { _ in
-            .line("the node has not answered for \(Self.reportTime.nanoseconds / 1_000_000_000) s", status: 503)
+            .line("the node has not answered for \(Self.reportTimeout.nanoseconds / 1_000_000_000) s", status: 503)
         }
     }
 
@@ -90,7 +90,7 @@ final class Monitor {
         let now = eventLoop.now
         if let latest, now - latest.askedAt < Self.reportAge { return latest.future }
         let promise = eventLoop.makePromise(of: NodeReport.self)
-        let deadline = eventLoop.scheduleTask(in: Self.reportTime) { promise.fail(ChannelError.connectTimeout(Self.reportTime)) }
+        let deadline = eventLoop.scheduleTask(in: Self.reportTimeout) { promise.fail(ChannelError.connectTimeout(Self.reportTimeout)) }
         collected = collect().hop(to: eventLoop)
         collected.whenComplete { result in
             deadline.cancel()
@@ -105,7 +105,7 @@ final class Monitor {
         report().assumeIsolated().whenSuccess { [self] report in
             history.add(report.gateway.times)
             for peer in report.status.peers {
-                silence[peer.node] = peer.path == "down" ? silence[peer.node] ?? Self.timeText() : nil
+                downSince[peer.node] = peer.path == "down" ? downSince[peer.node] ?? Self.timeText() : nil
             }
         }
     }
@@ -133,7 +133,8 @@ final class Monitor {
         let now = eventLoop.now
         if let latestPicture, now - latestPicture.askedAt < Self.reportAge { return latestPicture.future }
         let documents = cluster.nodes.map { $0.id == node.id ? ownDocument() : document(of: $0) }
-        let picture = EventLoopFuture.whenAllComplete(documents, on: eventLoop).assumeIsolated().map { [self] in drawn($0) }.nonisolated()
+        let picture = EventLoopFuture.whenAllComplete(documents, on: eventLoop).assumeIsolated().map { [self] in makePicture($0) }
+            .nonisolated()
         latestPicture = (picture, now)
         return picture
     }
@@ -144,7 +145,7 @@ final class Monitor {
         guard let address = other.http else {
             return eventLoop.makeFailedFuture(PeerError(description: "the cluster file gives it no http port"))
         }
-        return HTTPFetch.get("/node.json", from: address, within: Self.reportTime, on: eventLoop).flatMapThrowing { bytes in
+        return HTTPFetch.get("/node.json", from: address, within: Self.reportTimeout, on: eventLoop).flatMapThrowing { bytes in
             guard let document = try? JSONDecoder().decode(NodeDocument.self, from: Data(bytes)), document.status.node == other.name else {
                 throw PeerError(description: "\(address) does not answer as this node does")
             }
@@ -152,18 +153,19 @@ final class Monitor {
         }
     }
 
-    private func drawn(_ documents: [Result<NodeDocument, any Error>]) -> ClusterPicture {
+    private func makePicture(_ documents: [Result<NodeDocument, any Error>]) -> ClusterPicture {
         var traffic: [String: NodeTraffic] = [:]
         let answers = zip(cluster.nodes, documents).map { node, result in
             traffic[node.name] = try? result.get().traffic
             return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "\(node.client)", result.map(\.status))
         }
-        return ClusterPicture(ClusterStatus(cluster: cluster.name, nodes: answers), seenFrom: node.name, silence: silence, traffic: traffic)
+        return ClusterPicture(
+            ClusterStatus(cluster: cluster.name, nodes: answers), seenFrom: node.name, downSince: downSince, traffic: traffic)
     }
 }
 
 extension HTTPAnswer {
-    /// The page takes everything from its own node.
+    /// The policy lets the page load resources only from its own node.
     fileprivate init(_ file: PageFile) {
         let policy =
             "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"

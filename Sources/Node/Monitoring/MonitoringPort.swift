@@ -4,12 +4,12 @@ import NIOCore
 import Sharding
 import Storage
 
-/// A node's HTTP port, from its opening to its end. A node that can't have it serves its clients without.
+/// A node's HTTP port. If the port can't be opened, the node still serves its clients.
 struct MonitoringPort {
     /// The time between two attempts to open the port.
-    private static let retryTime = TimeAmount.seconds(10)
+    private static let retryInterval = TimeAmount.seconds(10)
 
-    /// Connections of readers, and to the other nodes.
+    /// The file descriptors for HTTP clients, and for requests to the other nodes.
     static func filesMax(nodes: Int) -> Int { HTTPLimits().connectionsMax + nodes }
 
     private let server: HTTPServer
@@ -44,9 +44,10 @@ struct MonitoringPort {
             case .success: log.notice("monitoring at http://\(address)/")
             case .failure(let error):
                 if isFirst {
-                    log.error("\(error): the node serves without it, and tries again every \(Self.retryTime.nanoseconds / 1_000_000_000) s")
+                    log.error(
+                        "\(error): the node serves without it, and tries again every \(Self.retryInterval.nanoseconds / 1_000_000_000) s")
                 }
-                server.eventLoop.scheduleTask(in: Self.retryTime) { open(at: address, isFirst: false, log) }
+                server.eventLoop.scheduleTask(in: Self.retryInterval) { open(at: address, isFirst: false, log) }
             }
         }
     }

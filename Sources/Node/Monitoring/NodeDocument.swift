@@ -1,7 +1,7 @@
 import Foundation
 import HTTP
 
-/// What a node tells the pages of the other nodes: `/node.json`.
+/// `/node.json`: a node's data for the status pages of the other nodes.
 struct NodeDocument: Codable, Hashable, Sendable {
     var status: StatusDocument
     var traffic: NodeTraffic

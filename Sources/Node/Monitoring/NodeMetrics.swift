@@ -6,7 +6,7 @@ import Sharding
 import Storage
 import Transport
 
-/// The text of `/metrics`. Every number comes from where `decree status` and `INFO` have theirs.
+/// The text of `/metrics`. It uses the same sources as `decree status` and `INFO`.
 struct NodeMetrics {
     private let report: NodeReport
     private let disk: DiskUsage.Sizes
@@ -14,7 +14,7 @@ struct NodeMetrics {
     private let settings: ClusterSettings
     private var metrics = MetricsText()
 
-    /// `disk` and `commits` go by the names of the shards.
+    /// `disk` and `commits` are keyed by shard name.
     static func text(
         _ report: NodeReport, disk: DiskUsage.Sizes, commits: [String: DurationHistogram], settings: ClusterSettings, process: ProcessUsage?
     ) -> String {
@@ -28,13 +28,6 @@ struct NodeMetrics {
         metrics.writeTransport()
         if let process { metrics.write(process) }
         return metrics.metrics.text
-    }
-
-    private init(report: NodeReport, disk: DiskUsage.Sizes, commits: [String: DurationHistogram], settings: ClusterSettings) {
-        self.report = report
-        self.disk = disk
-        self.commits = commits
-        self.settings = settings
     }
 
     private var status: StatusDocument { report.status }

@@ -1,6 +1,6 @@
 import Foundation
 
-/// What the operating system says about this process.
+/// This process's resource usage, from /proc.
 struct ProcessUsage: Hashable, Sendable {
     var processorSeconds: Double
     var virtualBytes: Double
@@ -10,7 +10,7 @@ struct ProcessUsage: Hashable, Sendable {
     var openFiles: Int
     var openFilesMax: Double
 
-    /// Nil where the system tells none of this.
+    /// Nil if /proc can't be read.
     static func read() -> ProcessUsage? {
         guard let statistics = text("/proc/self/stat"), let system = text("/proc/stat") else { return nil }
         // The program's name, in parentheses, may hold blanks. The fields behind it begin with the third of proc(5).

@@ -1,7 +1,7 @@
 import Gateway
 import Measurements
 
-/// What this node's clients have met in the last minutes: how many commands, and how long they took.
+/// The rate and latency of this node's commands in the last ten minutes.
 struct TrafficHistory {
     /// The time between two samples.
     static let stepSeconds = 5

@@ -4,7 +4,7 @@ import Foundation
 import Gateway
 import Sharding
 
-/// The files that say who gets in: certificates, and users. The node notices when they change.
+/// The node's TLS certificates and ACL users. The node reloads them when their files change.
 struct AccessFiles: Sendable {
     let encryption: Encryption?
     private let configurationPath: String
@@ -21,7 +21,7 @@ struct AccessFiles: Sendable {
         }
     }
 
-    /// The files of a node, and the users that they let in. What is wrong with them ends the command.
+    /// Reads a node's certificates and users. An error in them ends the command.
     static func read(
         _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription
     ) throws(ExitFailure) -> (files: AccessFiles, users: Users) {
@@ -31,10 +31,10 @@ struct AccessFiles: Sendable {
         } catch { throw .configuration("\(error)") }
     }
 
-    /// What it means that a cluster has no users.
+    /// The warning for a cluster without users.
     static func openText(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
 
-    /// A path in the cluster file counts from that file's folder.
+    /// A relative path in the cluster file is relative to that file's folder.
     private static func path(_ path: String, besides configurationPath: String) -> String {
         URL(fileURLWithPath: path, relativeTo: URL(fileURLWithPath: configurationPath).deletingLastPathComponent()).path
     }
@@ -57,14 +57,14 @@ struct AccessFiles: Sendable {
 
     // MARK: - Changes
 
-    /// What a change has led to.
+    /// The result of a reload.
     enum Change: Sendable {
         case users(Users)
         case certificates
         case problem(String)
     }
 
-    /// Looks every second whether the files have changed. Ends when the task is cancelled. What can't be read leaves things as they were.
+    /// Polls the files every second, until the task is cancelled. If a file can't be read, the node keeps what it had.
     func watch(_ changed: @Sendable (Change) async -> Void) async {
         var cluster = try? ClusterFile.load(path: configurationPath)
         var userStamps = stamps(ofUsers: cluster)
@@ -96,16 +96,12 @@ struct AccessFiles: Sendable {
     }
 }
 
-/// Tells whether a file is another one than before, or has been written to.
+/// Changes when a file is replaced or modified.
 private struct FileStamp: Hashable {
     private let numbers: [Int]
 
     init(_ path: String) {
         var status = stat()
-        guard stat(path, &status) == 0 else {
-            numbers = []
-            return
-        }
-        numbers = [Int(status.st_ino), Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec]
+        numbers = stat(path, &status) == 0 ? [Int(status.st_ino), Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec] : []
     }
 }

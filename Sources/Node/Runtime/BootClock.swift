@@ -1,7 +1,7 @@
 import Glibc
 import Paxos
 
-/// The clock that leases use. It goes on while the machine sleeps, and is the same for all processes since the machine's start.
+/// The clock for leases. It keeps running while the machine is suspended, and all processes share it.
 enum BootClock {
     static var now: Instant {
         var time = timespec()

@@ -4,10 +4,9 @@ import Logging
 import Sharding
 import Synchronization
 
-/// Writes lines to a reader that may be slow, stuck or gone. The callers never wait for the reader, and its end does not end the process.
+/// Writes lines to a reader that may be slow, stuck or gone. Callers never block, and a closed pipe does not end the process.
 ///
-/// A line is lost if `bytesMax` bytes are waiting already, or if it can't be written. Once lines can be written again, one line in their
-/// place says how many were lost.
+/// A line is dropped if `bytesMax` bytes are queued already, or if the write fails. Once writes succeed again, one line reports how many were dropped.
 package final class LineOutput: Sendable {
     /// The messages of a node: its log, and the reason why it ends.
     package static let standardError = LineOutput(descriptor: STDERR_FILENO) { count, reason in
@@ -65,7 +64,7 @@ package final class LineOutput: Sendable {
     // MARK: On the queue
 
     private func put(_ line: [UInt8]) {
-        let isOut = sayLoss() && send(line)
+        let isOut = reportLoss() && send(line)
         let isGapNext = state.withLock { state in
             if !isOut { state.lost += 1 }
             state.waitingBytes -= line.count
@@ -75,11 +74,11 @@ package final class LineOutput: Sendable {
             state.reason = "nobody took them in time"
             return isOut
         }
-        if isGapNext { _ = sayLoss() }
+        if isGapNext { _ = reportLoss() }
     }
 
     /// Reports lost lines. False if there are some, and they can't be reported yet.
-    private func sayLoss() -> Bool {
+    private func reportLoss() -> Bool {
         let (lost, reason) = state.withLock { ($0.lost, $0.reason) }
         guard lost > 0 else { return true }
         guard send(Array((lossLine(lost, reason) + "\n").utf8)) else { return false }

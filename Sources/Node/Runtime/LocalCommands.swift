@@ -3,7 +3,7 @@ import NIOCore
 import Replica
 import Routing
 
-/// Commands of the node's own process. They take the same way as those of its clients. Confined to one event loop.
+/// Commands from the node's own process. They take the same path as clients' commands. Confined to one event loop.
 final class LocalCommands {
     /// As many as 64 connections may have.
     private static let waitingMax = 65_536
@@ -33,7 +33,7 @@ final class LocalCommands {
         }
     }
 
-    /// Answers those that nobody will answer any more.
+    /// Fails the commands that are still in flight.
     func stop() {
         let left = waiting.sorted { $0.key < $1.key }
         waiting = [:]

@@ -16,16 +16,16 @@ package struct LogSettings: Hashable, Sendable {
     /// Ascending. An event below the chosen level is left out.
     package enum Level: String, Hashable, Sendable, CaseIterable { case notice, warning, error }
 
-    package var form: Form
-    package var level: Level
+    let form: Form
+    let level: Level
 
-    package init(form: Form = .text, level: Level = .notice) {
+    package init(form: Form, level: Level) {
         self.form = form
         self.level = level
     }
 }
 
-/// One event as a line. All lines of a process have the same form, also those that its log does not know of.
+/// Formats one event as a line. All lines of a process have the same format, even those that bypass its logger.
 package enum LogLine {
     private struct Setting {
         var form = LogSettings.Form.text
@@ -56,17 +56,6 @@ package enum LogLine {
         return (try? encoder.encode(text)).map { PrintableText.json(String(decoding: $0, as: UTF8.self)) } ?? "\"\""
     }
 
-    package static func time() -> String {
-        let now = WallClock.microseconds()
-        var seconds = time_t(now / 1_000_000)
-        var parts = tm()
-        gmtime_r(&seconds, &parts)
-        return "\(parts.tm_year + 1900)-\(pad(parts.tm_mon + 1))-\(pad(parts.tm_mday))T"
-            + "\(pad(parts.tm_hour)):\(pad(parts.tm_min)):\(pad(parts.tm_sec)).\(pad(Int32(now / 1000 % 1000), 3))Z"
-    }
-
-    private static func pad(_ number: Int32, _ width: Int = 2) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: max(0, width - digits.count)) + digits
-    }
+    /// ISO 8601 in UTC, with milliseconds.
+    static func time() -> String { Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)) }
 }

@@ -1,7 +1,7 @@
 import NIOCore
 import Paxos
 
-/// Wakes one loop's shards. One timer of the event loop serves them all, and those that are due at nearly the same time share a turn. Confined to the
+/// Multiplexes the deadlines of one loop's shards onto one timer. Deadlines that are close together fire in the same event loop iteration. Confined to the
 /// event loop.
 final class LoopAlarm {
     private let eventLoop: NIOIsolatedEventLoop
@@ -11,13 +11,13 @@ final class LoopAlarm {
     private var timerAt = Instant.distantFuture
 
     private static let grid = TimeSpan.milliseconds(5)
-    /// The timer need not wait for longer. It then looks again.
+    /// The timer's longest delay. A later deadline is scheduled again.
     private static let waitMax = TimeSpan.milliseconds(60_000)
 
     /// Has to be called on the event loop.
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
 
-    /// Returns the number under which `wake` is known.
+    /// Returns a handle for `set`.
     func add(_ wake: @escaping () -> Void) -> Int {
         deadlines.append(.distantFuture)
         wakes.append(wake)
@@ -41,12 +41,12 @@ final class LoopAlarm {
         let wait = min(max(deadline - now, .zero), Self.waitMax)
         let later = (Self.grid.nanoseconds - (now + wait).nanoseconds % Self.grid.nanoseconds) % Self.grid.nanoseconds
         timerAt = now + wait + TimeSpan(nanoseconds: later)
-        timer = eventLoop.scheduleTask(in: .nanoseconds(wait.nanoseconds + later)) { [weak self] in self?.ring() }
+        timer = eventLoop.scheduleTask(in: .nanoseconds(wait.nanoseconds + later)) { [weak self] in self?.fire() }
     }
 
-    private func ring() {
+    private func fire() {
         let now = BootClock.now
-        // Whoever is woken sets its next deadline. The timer starts only once, for the earliest.
+        // Each callback sets its next deadline. The timer is armed only once afterwards, for the earliest.
         timerAt = .zero
         for number in deadlines.indices where deadlines[number] <= now {
             deadlines[number] = .distantFuture

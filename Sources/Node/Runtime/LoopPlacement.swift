@@ -10,16 +10,16 @@ package struct LoopPlacement: Sendable {
     static let first = 0
 
     let count: Int
-    /// By the shards' places in the cluster file.
+    /// The loop of each shard, in the cluster file's order.
     package let owners: [Int]
 
-    /// Deals out the shards that the node ought to lead, then its other replicas, then the rest. In the file's order, one loop would get all
-    /// leaders wherever there are as many loops as nodes.
+    /// Assigns shards round-robin: first those that the node should lead, then its other replicas, then the rest. In the file's order, one loop would get all
+    /// leaders if there are as many loops as nodes.
     package init(count: Int, _ cluster: ClusterDescription, node: NodeID) {
         let ranks = cluster.shards.map { $0.preferredLeader == node ? 0 : cluster.nodes(of: $0).contains(node) ? 1 : 2 }
         var owners = ranks.map { _ in 0 }
-        for (turn, ordinal) in ranks.indices.sorted(by: { (ranks[$0], $0) < (ranks[$1], $1) }).enumerated() {
-            owners[ordinal] = turn % count
+        for (position, ordinal) in ranks.indices.sorted(by: { (ranks[$0], $0) < (ranks[$1], $1) }).enumerated() {
+            owners[ordinal] = position % count
         }
         self.count = count
         self.owners = owners

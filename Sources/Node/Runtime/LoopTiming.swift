@@ -3,14 +3,14 @@ import Paxos
 import Randomness
 import Replica
 
-/// Time, random numbers and turns for one shard server, on its event loop.
+/// The clock, random numbers and scheduling for one shard server, on its event loop.
 final class LoopTiming: TimingPort {
     private let eventLoop: NIOIsolatedEventLoop
     private let alarm: LoopAlarm
     private var alarmNumber = 0
     private var generator = SplitMix64(seed: .random(in: .min ... .max))
     private var isTurnRequested = false
-    /// What its owner does at the end of a turn, and when its deadline has come. Set once the owner exists; no work comes before.
+    /// The owner's callbacks for the end of an event loop iteration, and for its deadline. They are set before any work arrives.
     var endIteration: (() -> Void)?
     var woke: (() -> Void)?
 

@@ -1,8 +1,8 @@
 import Paxos
 import Sharding
 
-/// The shards and the map, in the order in which this start of the node has learnt of them. A group keeps its ordinal and its event loop,
-/// since leases and storage's completions name it by them. A router has ordinals of its own, which follow the keys.
+/// The shards and the map, in the order in which this process learnt of them. A group keeps its ordinal and its event loop, since leases and storage
+/// completions refer to them. A router has its own ordinals, in key order.
 struct NodeGroups: Sendable {
     private(set) var cluster: ClusterDescription
     private(set) var all: [ShardDescription]
@@ -19,7 +19,7 @@ struct NodeGroups: Sendable {
         loopCount = placement.count
     }
 
-    /// `next` has all shards so far.
+    /// `next` includes all existing shards.
     mutating func use(_ next: ClusterDescription) {
         cluster = next
         for group in next.shards + [next.map] {
@@ -27,7 +27,7 @@ struct NodeGroups: Sendable {
                 all[ordinal] = group
             } else {
                 ordinals[group.id] = all.count
-                // The map has next to nothing to do, and does not count.
+                // The map is almost idle, so it does not count.
                 owners.append((all.count - 1) % loopCount)
                 all.append(group)
             }

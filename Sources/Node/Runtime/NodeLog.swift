@@ -7,16 +7,11 @@ struct NodeLog: LogHandler {
 
     var metadata: Logger.Metadata = [:]
     var logLevel: Logger.Level
-    private let label: String
+    let label: String
 
     static func make(node: String, _ settings: LogSettings) -> Logger {
         LogLine.use(settings.form, node: node)
-        return Logger(label: node) { NodeLog(label: $0, logLevel: Logger.Level(settings.level)) }
-    }
-
-    private init(label: String, logLevel: Logger.Level) {
-        self.label = label
-        self.logLevel = logLevel
+        return Logger(label: node) { NodeLog(logLevel: Logger.Level(rawValue: settings.level.rawValue) ?? .notice, label: $0) }
     }
 
     subscript(metadataKey key: String) -> Logger.MetadataValue? {
@@ -34,15 +29,5 @@ struct NodeLog: LogHandler {
         var log = log
         log[metadataKey: shardKey] = "\(shard)"
         return log
-    }
-}
-
-extension Logger.Level {
-    fileprivate init(_ level: LogSettings.Level) {
-        switch level {
-        case .notice: self = .notice
-        case .warning: self = .warning
-        case .error: self = .error
-        }
     }
 }

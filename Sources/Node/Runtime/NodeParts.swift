@@ -4,7 +4,7 @@ import Logging
 import Replica
 import Sharding
 
-/// What a node has before its event loops begin. All of them use it.
+/// The state that exists before a node's event loops start, and that they all share.
 struct NodeParts: Sendable {
     /// As of the start.
     let groups: NodeGroups

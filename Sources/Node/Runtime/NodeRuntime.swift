@@ -9,8 +9,8 @@ import Routing
 import Sharding
 import Transport
 
-/// Everything of a node that runs on one of its event loops: some shards, a router and a gateway. The first loop also has the transport and
-/// the port for clients, and speaks for the whole node. Confined to its loop.
+/// A node's parts on one event loop: some shards, a router and a gateway. The first loop also has the transport and the client port, and does the node-wide
+/// work. Confined to its loop.
 final class NodeRuntime {
     let loop: Loop
     let gateway: Gateway
@@ -77,15 +77,15 @@ final class NodeRuntime {
         return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { ports.clients.start() }.nonisolated()
     }
 
-    /// The first step to another cluster. No command goes to its new shards yet.
+    /// The first phase of a configuration change. No command is routed to the new shards yet.
     func prepare(_ groups: NodeGroups, fileText: String) {
         ports?.peers.usePeers(of: groups.cluster)
         host.use(groups)
-        // From now on the status names new nodes, and they may come for the file.
+        // From now on the status names the new nodes, and they may fetch the file.
         gateway.clusterFile = fileText
     }
 
-    /// The second step, once all loops have taken the first.
+    /// The second phase, once all loops have finished the first.
     func route() {
         shards.router?.use(shards.groups.cluster, shards: host.executors)
         gateway.shardsChanged()
@@ -101,7 +101,7 @@ final class NodeRuntime {
         return EventLoopFuture.whenAllComplete(moves, on: loop.eventLoop).flatMapThrowing { for result in $0 { try result.get() } }
     }
 
-    /// For the first loop. The whole node takes no more requests, hands leadership over, and answers what is under way.
+    /// Runs on the first loop. The node stops accepting requests, hands leadership over, and answers the requests in flight.
     func leave(completion: @escaping () -> Void) {
         roleStatus?.stop()
         let answered = ports?.clients.stop()

@@ -13,7 +13,7 @@ import Synchronization
 /// Starts, changes and stops a node's runtime from outside its event loops.
 final class NodeRuntimeHandle: Sendable {
     /// The time limit for a whole graceful stop.
-    private static let stopTime = TimeAmount.seconds(5)
+    private static let stopTimeout = TimeAmount.seconds(5)
 
     private let group: MultiThreadedEventLoopGroup
     private let loops: LoopSet
@@ -82,7 +82,7 @@ final class NodeRuntimeHandle: Sendable {
         return runtimes[groups.owners[groups.ordinal(groups.cluster.shards[ordinal].id)]]
     }
 
-    /// Takes up other nodes and shards while clients are served. One call at a time, and none during `stop`.
+    /// Adopts changed nodes and shards while the node serves. Calls must not overlap each other or `stop`.
     func use(_ cluster: ClusterDescription, fileText: String) async {
         guard var changed = groups.withLock({ $0 }) else { return }
         let knownCount = changed.all.count
@@ -115,7 +115,7 @@ final class NodeRuntimeHandle: Sendable {
         for runtime in runtimes { try? await runtime.eventLoop.submit { work(runtime.value) }.get() }
     }
 
-    /// Lets these users in from now on.
+    /// Replaces the ACL users.
     func use(_ users: Users) async { try? await first.eventLoop.submit { [first] in first.value.gateway.use(users) }.get() }
 
     /// May be called on any thread.
@@ -131,7 +131,7 @@ final class NodeRuntimeHandle: Sendable {
         let eventLoop = first.eventLoop
         let isOrderly = try? await eventLoop.flatSubmit { [first] in
             let promise = eventLoop.makePromise(of: Bool.self)
-            let deadline = eventLoop.scheduleTask(in: Self.stopTime) { promise.succeed(false) }
+            let deadline = eventLoop.scheduleTask(in: Self.stopTimeout) { promise.succeed(false) }
             first.value.leave { promise.succeed(true) }
             return promise.futureResult.always { _ in deadline.cancel() }
         }.get()
@@ -142,7 +142,7 @@ final class NodeRuntimeHandle: Sendable {
     private func end() async {
         for runtime in runtimes { try? await runtime.eventLoop.flatSubmit { runtime.value.stop() }.get() }
         try? await group.shutdownGracefully()
-        // Until here, posted work may look for them.
+        // Posted work may use the runtimes until it is discarded.
         withExtendedLifetime(runtimes) { loops.discardPosted() }
     }
 }

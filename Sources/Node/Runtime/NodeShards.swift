@@ -7,22 +7,21 @@ import Routing
 import Sharding
 import Transport
 
-/// One event loop's shards, by their ordinals in `NodeGroups`: those that have a replica here, and those that only other nodes have. It delivers their work:
-/// messages from other nodes, completions from storage, and the shards' own turns. Each piece of work begins with storage's completions, because
-/// these do not always wake the event loop. Confined to that loop.
+/// One event loop's shards, local and remote, by their ordinals in `NodeGroups`. It dispatches their work: peer messages, storage completions and timers. It
+/// delivers pending completions before any other work, because they do not always wake the event loop. Confined to that loop.
 final class NodeShards: LoopMember {
     let loop: Loop
     let members: PerLoop<NodeShards>
     private(set) var groups: NodeGroups
     private let mailbox: StorageMailbox
-    /// What takes the commands for each group on this loop.
+    /// This loop's executor for each group.
     var executors: [any CommandExecutor] = []
     private var replicated: [ShardServer?] = []
     /// A shard that had no replica here at first stays known, since it may still wait for answers.
     private var remote: [RemoteShard?] = []
     /// The transport reports only changes, and a replica may be added later.
     private var nodesWithStreams: [NodeID]?
-    /// Takes what concerns no shard.
+    /// Receives the events that belong to no shard.
     weak var gateway: Gateway?
     weak var router: Router?
     weak var host: ShardHost?
@@ -58,7 +57,7 @@ final class NodeShards: LoopMember {
     func server(_ ordinal: Int) -> ShardServer? { replicated[ordinal] }
     func remote(_ ordinal: Int) -> RemoteShard? { remote[ordinal] }
 
-    /// Storage may already have something to say to the server. It gets that with its first turn.
+    /// Storage may already have completions for the server. The server gets them with its first piece of work.
     func set(_ server: ShardServer?, at ordinal: Int) {
         replicated[ordinal] = server
         if let nodesWithStreams { server?.streamsChanged(with: nodesWithStreams) }
@@ -108,7 +107,7 @@ final class NodeShards: LoopMember {
         }
     }
 
-    /// For a message from or to another node. It is dropped if that loop is full: senders repeat what gets no answer.
+    /// Forwards a peer message to another loop. It is dropped if that loop's inbox is full, and the sender retries.
     func pass(to index: Int, _ work: @escaping @Sendable (NodeShards) -> Void) {
         if !loop.all.isFull(index) { on(index, work) }
     }

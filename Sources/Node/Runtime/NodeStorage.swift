@@ -25,16 +25,57 @@ final class NodeStorage: Sendable {
         }
     }
 
+    /// Opens one replica, on any thread.
+    private struct Opener: Sendable {
+        let directory: String
+        let node: NodeDescription
+        /// One for each event loop.
+        let mailboxes: [StorageMailbox]
+        let cacheBudget: CacheBudget
+        let log: Logger
+
+        func open(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil) throws(StorageError)
+            -> Replica
+        {
+            let (cluster, shard, mailbox) = (groups.cluster, groups.all[ordinal], mailboxes[groups.owners[ordinal]])
+            let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
+            var limits = StorageLimits()
+            limits.logBytesMax = cluster.settings.logBytesMax
+            limits.snapshotsMax = cluster.settings.snapshotsMax
+            limits.keepFree(UInt64(cluster.settings.diskReserveBytes))
+            limits.fit(replicaCount: cluster.shards.count { $0.nodes?.contains(node.id) ?? true })
+            let replica = try ReplicaDirectory(
+                nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
+                makesWitness: isWitness ?? shard.witnesses.contains(node.id))
+            let files = try replica.open(
+                ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
+                snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailbox), nodeNames: nodeNames,
+                medium: .operatingSystem(limits: limits, cacheBudget: cacheBudget),
+                random: { UInt64.random(in: .min ... .max) })
+            return Replica(shard: shard, files: files, queues: queues)
+        }
+
+        private func handlers(_ ordinal: Int, _ shard: String, _ mailbox: StorageMailbox) -> StorageHandlers {
+            let shardLog = NodeLog.of(shard, log)
+            return StorageHandlers(
+                completed: { mailbox.post($0, from: ordinal) },
+                failed: { [log] error in
+                    // There is no retry, answer or cleanup. Recovery starts from what is on disk.
+                    log.critical("\(error)")
+                    LineOutput.standardError.flush()
+                    _exit(ExitFailure(error).code)
+                },
+                stalled: { shardLog.warning("\($0)") },
+                noticed: { shardLog.warning("\($0)") })
+        }
+    }
+
     private let directory: String
-    private let node: NodeDescription
-    /// One for each event loop.
-    private let mailboxes: [StorageMailbox]
-    private let log: Logger
+    private let opener: Opener
     private let lock: NodeLock
     /// When this process got the lock. Any earlier process that held the lock had ended by then.
     let lockedAt: Instant
     private let threads: StorageThreads
-    private let cacheBudget: CacheBudget
     private let replicas: Mutex<[Int: Replica]>
     /// Replicas are added and removed one after the other.
     private let changes = DispatchQueue(label: "decree.replicas")
@@ -42,14 +83,10 @@ final class NodeStorage: Sendable {
     /// The end of the name of a directory that is being deleted. No shard's name has a dot.
     private static let removedSuffix = ".removed"
 
-    init(
-        directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger
-    ) throws(ExitFailure) {
+    init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
         self.directory = directory
-        self.node = node
-        self.mailboxes = mailboxes
-        self.log = log
-        cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes)
+        let cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes)
+        opener = Opener(directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, log: log)
         do throws(StorageError) {
             lock = try NodeLock(directory: directory)
             lockedAt = BootClock.now
@@ -57,26 +94,24 @@ final class NodeStorage: Sendable {
             try Self.checkFits(directory, groups.cluster)
             try StorageMedium.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
-            replicas = Mutex(try Self.openAll(directory, groups, node, threads, cacheBudget, mailboxes, log))
+            replicas = Mutex(try Self.openAll(groups, opener, threads))
         } catch {
             throw ExitFailure(error)
         }
     }
 
-    /// Opens the replicas side by side. A node has those that the cluster file gives it, and those that it had before. New ones are made only once the
-    /// file is known to fit the others: the former file would not allow their directories.
-    private static func openAll(
-        _ directory: String, _ groups: NodeGroups, _ node: NodeDescription, _ threads: StorageThreads,
-        _ cacheBudget: CacheBudget, _ mailboxes: [StorageMailbox], _ log: Logger
-    ) throws(StorageError) -> [Int: Replica] {
+    /// Opens the replicas in parallel: those that the cluster file assigns to the node, and those that it had before. New ones are created only after the file
+    /// has passed the range check, since the former file would reject their directories.
+    private static func openAll(_ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads) throws(StorageError) -> [Int: Replica] {
+        let (directory, node, log) = (opener.directory, opener.node, opener.log)
         var replicas: [Int: Replica] = [:]
         func openEach(_ ordinals: [Int]) throws(StorageError) {
             let queues = ordinals.map { _ in threads.makeQueues() }
-            let opened = threads.forEachLedger(queues) { (place) throws(StorageError) in
-                try open(ordinals[place], directory, groups, node, queues[place], cacheBudget, mailboxes, log)
+            let opened = threads.forEachLedger(queues) { (index) throws(StorageError) in
+                try opener.open(ordinals[index], of: groups, queues[index])
             }
-            for (place, result) in opened.enumerated() {
-                if case .success(let replica) = result { replicas[ordinals[place]] = replica } else { queues[place].stop() }
+            for (index, result) in opened.enumerated() {
+                if case .success(let replica) = result { replicas[ordinals[index]] = replica } else { queues[index].stop() }
             }
             for case .failure(let error) in opened { throw error }
         }
@@ -110,25 +145,6 @@ final class NodeStorage: Sendable {
         cluster.nodes(of: shard).contains(node.id) || ReplicaPaths.isReplica("\(directory)/\(shard.folder)")
     }
 
-    private static func open(
-        _ ordinal: Int, _ directory: String, _ groups: NodeGroups, _ node: NodeDescription, _ queues: StorageThreads.Queues,
-        _ cacheBudget: CacheBudget, _ mailboxes: [StorageMailbox], _ log: Logger, isWitness: Bool? = nil
-    ) throws(StorageError) -> Replica {
-        let (cluster, shard, mailbox) = (groups.cluster, groups.all[ordinal], mailboxes[groups.owners[ordinal]])
-        let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
-        var limits = StorageLimits(cluster.settings)
-        limits.fit(replicaCount: cluster.shards.count { $0.nodes?.contains(node.id) ?? true })
-        let replica = try ReplicaDirectory(
-            nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
-            makesWitness: isWitness ?? shard.witnesses.contains(node.id))
-        let files = try replica.open(
-            ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
-            snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailbox, log), nodeNames: nodeNames,
-            medium: .operatingSystem(limits: limits, cacheBudget: cacheBudget),
-            random: { UInt64.random(in: .min ... .max) })
-        return Replica(shard: shard, files: files, queues: queues)
-    }
-
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
 
     /// How long the commits of each shard's ledger took, by the shard's name.
@@ -145,18 +161,14 @@ final class NodeStorage: Sendable {
     ) {
         changes.async { [self] in
             let queues = threads.makeQueues()
-            completion(
-                Result { () throws(StorageError) in
-                    do throws(StorageError) {
-                        let replica = try Self.open(
-                            ordinal, directory, groups, node, queues, cacheBudget, mailboxes, log, isWitness: isWitness)
-                        replicas.withLock { $0[ordinal] = replica }
-                        return replica.files
-                    } catch {
-                        queues.stop()
-                        throw error
-                    }
-                })
+            do throws(StorageError) {
+                let replica = try opener.open(ordinal, of: groups, queues, isWitness: isWitness)
+                replicas.withLock { $0[ordinal] = replica }
+                completion(.success(replica.files))
+            } catch {
+                queues.stop()
+                completion(.failure(error))
+            }
         }
     }
 
@@ -166,7 +178,7 @@ final class NodeStorage: Sendable {
             guard let replica = replicas.withLock({ $0.removeValue(forKey: ordinal) }) else { return completion(.success(())) }
             replica.close()
             let path = "\(directory)/\(replica.shard.folder)"
-            // A crash may interrupt the deletion. No start must take what is left for a replica.
+            // A crash may interrupt the deletion. The rename keeps a later start from opening the remains as a replica.
             guard rename(path, "\(directory)/\(replica.shard.name)\(Self.removedSuffix)") == 0 else {
                 return completion(.failure(StorageError(.inputOutput, "can't rename \(path): \(String(cString: strerror(errno)))")))
             }
@@ -208,20 +220,6 @@ final class NodeStorage: Sendable {
         lock.release()
     }
 
-    private static func handlers(_ ordinal: Int, _ shard: String, _ mailbox: StorageMailbox, _ log: Logger) -> StorageHandlers {
-        let shardLog = NodeLog.of(shard, log)
-        return StorageHandlers(
-            completed: { mailbox.post($0, from: ordinal) },
-            failed: { error in
-                // There is no retry, answer or cleanup. Recovery starts from what is on disk.
-                log.critical("\(error)")
-                LineOutput.standardError.flush()
-                _exit(ExitFailure(error).code)
-            },
-            stalled: { shardLog.warning("\($0)") },
-            noticed: { shardLog.warning("\($0)") })
-    }
-
     /// Refuses a directory with half a restore, or with replicas of other shards than those of the cluster file. A shard that was renamed
     /// there would silently start empty, and one that was removed would be forgotten.
     static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
@@ -231,22 +229,6 @@ final class NodeStorage: Sendable {
         let isReplica = { (name: String) in FileManager.default.fileExists(atPath: "\(directory)/\(name)/ledger.sqlite") }
         guard let other = names.sorted().first(where: { !known.contains($0) && isReplica($0) }) else { return }
         throw StorageError(.foreign, "\(directory) holds a replica of shard '\(other)', which the cluster file does not have")
-    }
-}
-
-extension StorageLimits {
-    init(_ settings: ClusterSettings) {
-        self.init()
-        logBytesMax = settings.logBytesMax
-        snapshotsMax = settings.snapshotsMax
-        keepFree(UInt64(settings.diskReserveBytes))
-    }
-}
-
-extension ShardLimits {
-    init(_ settings: ClusterSettings) {
-        self.init()
-        logTailSlots = settings.logSlots
     }
 }
 

@@ -33,7 +33,7 @@ enum NoticeText {
         }
     }
 
-    /// What to do about a directory that was restored to an earlier state.
+    /// The advice for a directory that was rolled back to an earlier state.
     static func olderCopy(rememberedBy node: NodeID, _ cluster: ClusterDescription) -> String {
         """
         its directory is an older copy: \(cluster.node(node)?.name ?? "\(node)") remembers more of it than it holds; stop the node, move this \

@@ -5,11 +5,11 @@ import Sharding
 package struct OpenFiles: Hashable, Sendable {
     /// Reserved for peers, for unknown connections to the peers' port (`TransportLimits.inboundConnectionsMax`), and for what every process
     /// has open.
-    private static let kept = 320
+    private static let reserved = 320
     /// Reserved for each shard: its files, and those that are open while a snapshot of it is made.
-    private static let keptForShard = 16
+    private static let reservedPerShard = 16
     /// Reserved for each event loop but the first: what it waits with, and its pipe.
-    private static let keptForLoop = 6
+    private static let reservedPerLoop = 6
 
     package let limit: Int
 
@@ -26,15 +26,15 @@ package struct OpenFiles: Hashable, Sendable {
     }
 
     /// For the node with this directory.
-    func clientsMax(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String, loops: Int, atMost most: Int) -> Int {
+    func clientsMax(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String, loops: Int, atMost ceiling: Int) -> Int {
         clientsMax(
             shards: NodeStorage.ordinals(directory, cluster, node).count, loops: loops,
-            monitoring: node.http == nil ? 0 : MonitoringPort.filesMax(nodes: cluster.nodes.count), atMost: most)
+            monitoring: node.http == nil ? 0 : MonitoringPort.filesMax(nodes: cluster.nodes.count), atMost: ceiling)
     }
 
     /// `monitoring` files are kept for the HTTP port. Files come first, as long as a quarter of the limit is left for clients.
-    package func clientsMax(shards: Int, loops: Int = 1, monitoring: Int = 0, atMost most: Int) -> Int {
-        let kept = Self.kept + monitoring + shards * Self.keptForShard + (loops - 1) * Self.keptForLoop
-        return min(most, max(limit - kept, limit / 4, 1))
+    package func clientsMax(shards: Int, loops: Int = 1, monitoring: Int = 0, atMost ceiling: Int) -> Int {
+        let reserved = Self.reserved + monitoring + shards * Self.reservedPerShard + (loops - 1) * Self.reservedPerLoop
+        return min(ceiling, max(limit - reserved, limit / 4, 1))
     }
 }

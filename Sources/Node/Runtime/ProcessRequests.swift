@@ -1,12 +1,12 @@
 import Foundation
 import Processes
 
-/// What a node's process is asked to do: to stop, by SIGTERM, SIGINT and, optionally, the end of standard input; or to start again with a new cluster
-/// file. A request that comes before `next` is called is kept.
+/// The requests to a node's process: stop (SIGTERM, SIGINT and optionally the end of standard input), or restart with a new cluster file. Requests are queued
+/// until `next` is called.
 struct ProcessRequests {
     enum Request: Hashable, Sendable {
         case stop(reason: String)
-        case startAgain
+        case restart
     }
 
     private let stream: AsyncStream<Request>
@@ -28,7 +28,7 @@ struct ProcessRequests {
     }
 
     /// May be called on any thread.
-    var startAgain: @Sendable () -> Void { { [sink] in sink.yield(.startAgain) } }
+    var restart: @Sendable () -> Void { { [sink] in sink.yield(.restart) } }
 
     /// Waits for the next request.
     func next() async -> Request {
@@ -36,6 +36,6 @@ struct ProcessRequests {
         return .stop(reason: "nobody can ask any more")
     }
 
-    /// A second signal does not wait.
+    /// Lets a second signal end the process at once.
     func endProcessOnNext() { signals.release() }
 }

@@ -2,8 +2,8 @@ import Loops
 import NIOCore
 import Replica
 
-/// Tells the service manager which shards the node leads. Changes of a short while are told together, since an election may concern many shards.
-/// Confined to the node's first event loop.
+/// Notifies the service manager of the shards that the node leads. It coalesces changes, since an election may affect many shards. Confined to the node's first
+/// event loop.
 final class RoleStatus {
     private static let delay = TimeAmount.milliseconds(100)
 
@@ -29,7 +29,7 @@ final class RoleStatus {
             shards.gather {
                 $0.servers.filter { !$0.settings.shard.isMap }.map(\.report)
             } completion: { reports in
-                if !self.isStopped { self.manager.say(Self.text(Array(reports.joined()))) }
+                if !self.isStopped { self.manager.notify(Self.text(Array(reports.joined()))) }
             }
         }
     }

@@ -1,26 +1,26 @@
 import Glibc
 import Sharding
 
-/// The service manager that has started this process, such as systemd. It is told when the node is ready, and what it is doing (sd_notify(3)).
+/// The service manager that started this process, such as systemd. It is notified of readiness and status (sd_notify(3)).
 package struct ServiceManager: Hashable, Sendable {
     /// A path, or a name of Linux's abstract namespace with '@' in place of its zero.
     private let socketPath: String
 
-    /// Nil if nobody wants to be told.
+    /// Nil without `NOTIFY_SOCKET`.
     static var ofThisProcess: ServiceManager? { getenv("NOTIFY_SOCKET").flatMap { ServiceManager(socketPath: String(cString: $0)) } }
 
-    /// Nil if there is no such kind of socket.
-    package init?(socketPath: String) {
+    /// Nil if the path is not a valid socket name.
+    init?(socketPath: String) {
         guard socketPath.hasPrefix("/") || socketPath.hasPrefix("@"), 2...Self.pathBytesMax ~= socketPath.utf8.count else { return nil }
         self.socketPath = socketPath
     }
 
-    /// False if the service manager does not take it. It may then end this process.
-    package func sayReady() -> Bool { send("READY=1", waits: true) }
-    package func sayStopping() { _ = send("STOPPING=1\nSTATUS=hands leadership over, and answers what is under way", waits: true) }
+    /// Returns false if the message is not delivered. The service manager may then end this process.
+    func notifyReady() -> Bool { send("READY=1", waits: true) }
+    func notifyStopping() { _ = send("STOPPING=1\nSTATUS=hands leadership over, and answers what is under way", waits: true) }
 
-    /// `status` is one line about what the node is doing. It is lost if it can't be taken at once.
-    package func say(_ status: String) { _ = send("STATUS=" + PrintableText.line(status.replacing("\n", with: " ")), waits: false) }
+    /// Sends one line of status. It is dropped if the send would block.
+    func notify(_ status: String) { _ = send("STATUS=" + PrintableText.line(status.replacing("\n", with: " ")), waits: false) }
 
     private func send(_ message: String, waits: Bool) -> Bool {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)

@@ -27,11 +27,11 @@ final class ShardHost {
     /// Of the shards with a replica here.
     private var timings: [Int: LoopTiming] = [:]
     private var remoteTimings: [LoopTiming] = []
-    /// Who waits until a replica is added or removed, by the group's ordinal.
+    /// The completion of each pending addition or removal of a replica, by the group's ordinal.
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
 
     private static let retiringStep = TimeAmount.milliseconds(100)
-    /// Of the whole node. Each loop has its share, but at least a few: one group without a quorum must not hold up all others.
+    /// The limit for the whole node. Each loop gets a share, but at least a few: one group without a quorum must not block all others.
     private static let candidatesMax = 32
 
     init(_ parts: NodeParts, shards: NodeShards) {
@@ -101,8 +101,10 @@ final class ShardHost {
         // A timeout that is too short must not keep an operator from correcting it.
         var own = shard.isMap ? ClusterSettings() : cluster.settings
         own.reads = cluster.settings.reads
+        var limits = ShardLimits()
+        limits.logTailSlots = cluster.settings.logSlots
         return ShardServer.Settings(
-            shard: shard, node: node.id, nodes: cluster.nodes.map(\.id), cluster: own, limits: ShardLimits(cluster.settings),
+            shard: shard, node: node.id, nodes: cluster.nodes.map(\.id), cluster: own, limits: limits,
             receivers: cluster.receivers(of: shard), firstRange: shard.isMap ? nil : cluster.firstRange(of: shard))
     }
 

@@ -2,7 +2,7 @@ import Dispatch
 import Storage
 import Synchronization
 
-/// A node's threads for the work on its files. There are so many at most, whatever the number of shards.
+/// A node's thread pools for file I/O. Their size is bounded, whatever the number of shards.
 struct StorageThreads {
     /// One for each kind of work on one replica.
     struct Queues: Sendable {
@@ -42,17 +42,17 @@ struct StorageThreads {
         Queues(ledger: SerialQueue(ledgers), table: SerialQueue(tables), writer: SerialQueue(writers), snapshots: SerialQueue(snapshots))
     }
 
-    /// Calls `body` for each place, on the thread of its ledger. Returns once all calls have ended.
+    /// Calls `body` with each index of `queues`, on that ledger's thread. Returns once all calls have ended.
     func forEachLedger<Success: Sendable>(
         _ queues: [Queues], _ body: @escaping @Sendable (Int) throws(StorageError) -> Success
     ) -> [Result<Success, StorageError>] {
         let results = Mutex<[Result<Success, StorageError>?]>(Array(repeating: nil, count: queues.count))
         let all = DispatchGroup()
-        for (place, own) in queues.enumerated() {
+        for (index, own) in queues.enumerated() {
             all.enter()
             own.ledger.enqueue {
-                let result = Result { () throws(StorageError) in try body(place) }
-                results.withLock { $0[place] = result }
+                let result = Result { () throws(StorageError) in try body(index) }
+                results.withLock { $0[index] = result }
                 all.leave()
             }
         }

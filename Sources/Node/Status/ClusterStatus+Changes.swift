@@ -3,12 +3,12 @@ import Sharding
 
 /// The map, and the changes that are under way.
 extension ClusterStatus {
-    /// The same with the map as one more shard, for what treats all groups alike. A map that waits for its bootstrap is left out.
+    /// The status with the map as one more shard, for code that treats all groups alike. A map that is not bootstrapped yet is left out.
     package var withMap: ClusterStatus {
         guard nodes.contains(where: { $0.status?.map?.replica?.configuration ?? 0 > 0 }) else { return self }
         var status = self
-        for place in nodes.indices {
-            if let replica = nodes[place].status?.map?.replica { status.nodes[place].status?.shards.append(replica) }
+        for index in nodes.indices {
+            if let replica = nodes[index].status?.map?.replica { status.nodes[index].status?.shards.append(replica) }
         }
         return status
     }

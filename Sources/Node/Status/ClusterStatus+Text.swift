@@ -11,7 +11,7 @@ extension ClusterStatus {
             case "leader": "★ leader" + (shard.isHandingOver ? ", hands over" : "")
             case "unborn": "waits for \(shard.waitingFor.joined(separator: ", "))"
             case "stranger" where shard.olderCopy != nil: "older copy: does not vote"
-            case "stranger": hasPlace(node.name, name) ? "stranger: does not vote" : "spare: does not vote"
+            case "stranger": isMember(node.name, name) ? "stranger: does not vote" : "spare: does not vote"
             default: isLearner(node.name, shard) ? "learner" : shard.hasKeys ? shard.role : "witness"
             }
         let marks = [shard.fetching.map(text), shard.hasRoom == false ? "no room" : nil].compactMap { $0 }
@@ -36,15 +36,15 @@ extension ClusterStatus {
         let isSilent = peer.hearsByUDP != true && peer.hearsByTCP != true
         guard peer.path != "down" || !isSilent else { return "\(peer.node) down" }
         let missing = [
-            missing("UDP", peer.node, isHeard: peer.hearsByUDP, isReached: peer.reachesByUDP),
-            missing("TCP", peer.node, isHeard: peer.hearsByTCP, isReached: peer.reachesByTCP),
+            missing("UDP", peer.node, isReceiving: peer.hearsByUDP, isSending: peer.reachesByUDP),
+            missing("TCP", peer.node, isReceiving: peer.hearsByTCP, isSending: peer.reachesByTCP),
         ]
         let path = peer.path == "down" ? peer.path : peer.path.uppercased()
         return (["\(peer.node) \(path)"] + missing.compactMap { $0 }).joined(separator: ", ")
     }
 
-    private func missing(_ name: String, _ peer: String, isHeard: Bool?, isReached: Bool?) -> String? {
-        switch (isHeard ?? true, isReached ?? true) {
+    private func missing(_ name: String, _ peer: String, isReceiving: Bool?, isSending: Bool?) -> String? {
+        switch (isReceiving ?? true, isSending ?? true) {
         case (true, true): nil
         case (false, true): "no \(name) from \(peer)"
         case (true, false): "no \(name) to \(peer)"

@@ -48,8 +48,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         nodes.lazy.compactMap { $0.status?.shards.first { $0.name == shard }?.dispute }.first
     }
 
-    /// Whether the group has a place for the node, perhaps for an earlier replica of it. Whoever leads knows.
-    package func hasPlace(_ node: String, _ shard: String) -> Bool {
+    /// Whether the node is a member of the group according to its leader, perhaps with an earlier replica. True without a leader.
+    package func isMember(_ node: String, _ shard: String) -> Bool {
         leader(of: shard).flatMap { replica(of: shard, on: $0) }?.members?.contains { $0.node == node } ?? true
     }
 

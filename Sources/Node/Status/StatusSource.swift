@@ -102,3 +102,11 @@ final class StatusSource: NodeDescriber {
         return document
     }
 }
+
+/// A snapshot of a node's state. The node's event loops collect it, and the monitoring thread formats it.
+struct NodeReport: Sendable {
+    let status: StatusDocument
+    /// In the order of `status.shards`.
+    let loads: [ShardLoad]
+    let gateway: GatewayReport
+}

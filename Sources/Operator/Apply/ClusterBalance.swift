@@ -3,8 +3,7 @@ package import Node
 import RESP
 package import Sharding
 
-/// `decree balance`: what to change in the cluster file so that its nodes have about the same to do. It depends only on the file and on what the nodes
-/// report, and changes nothing.
+/// `decree balance`: suggests edits of the cluster file that even out the nodes' load. It depends only on the file and the nodes' status, and changes nothing.
 package struct ClusterBalance: Hashable, Sendable {
     package enum Advice: Hashable, Sendable {
         case nodes(shard: String, [String])
@@ -21,8 +20,8 @@ package struct ClusterBalance: Hashable, Sendable {
 
     package init(_ cluster: ClusterDescription, _ status: ClusterStatus) {
         self.cluster = cluster
-        let places = balancedReplicas()
-        balanceLeaders(places, status)
+        let hosts = balancedReplicas()
+        balanceLeaders(hosts, status)
         findLargeShards(status)
     }
 
@@ -31,31 +30,31 @@ package struct ClusterBalance: Hashable, Sendable {
     /// Moves replicas from the node with the most to the one with the fewest, as long as that makes a difference. A shard stays in as many datacenters as
     /// before. Shards with a replica on every node, or with witnesses, are left alone.
     private mutating func balancedReplicas() -> [[String]] {
-        var places = cluster.shards.map { shard in
+        var hosts = cluster.shards.map { shard in
             cluster.nodes(of: shard).filter { !shard.witnesses.contains($0) }.compactMap { cluster.node($0)?.name }
         }
-        let before = places
-        while let (ordinal, from, to) = nextMove(places) {
-            places[ordinal] = places[ordinal].map { $0 == from ? to : $0 }
+        let before = hosts
+        while let (ordinal, from, to) = nextMove(hosts) {
+            hosts[ordinal] = hosts[ordinal].map { $0 == from ? to : $0 }
         }
-        for (ordinal, shard) in cluster.shards.enumerated() where places[ordinal] != before[ordinal] {
-            places[ordinal] = cluster.nodes.map(\.name).filter(places[ordinal].contains)
-            advice.append(.nodes(shard: shard.name, places[ordinal]))
+        for (ordinal, shard) in cluster.shards.enumerated() where hosts[ordinal] != before[ordinal] {
+            hosts[ordinal] = cluster.nodes.map(\.name).filter(hosts[ordinal].contains)
+            advice.append(.nodes(shard: shard.name, hosts[ordinal]))
         }
-        return places
+        return hosts
     }
 
-    private func nextMove(_ places: [[String]]) -> (ordinal: Int, from: String, to: String)? {
-        let counts = cluster.nodes.map { node in (name: node.name, count: places.count { $0.contains(node.name) }) }
+    private func nextMove(_ hosts: [[String]]) -> (ordinal: Int, from: String, to: String)? {
+        let counts = cluster.nodes.map { node in (name: node.name, count: hosts.count { $0.contains(node.name) }) }
         for from in counts.sorted(by: { $0.count > $1.count }) {
             for to in counts.sorted(by: { $0.count < $1.count }) where from.count - to.count > 1 {
-                let ordinal = places.indices.first { ordinal in
+                let ordinal = hosts.indices.first { ordinal in
                     guard cluster.shards[ordinal].witnesses.isEmpty else { return false }
-                    guard cluster.shards[ordinal].nodes != nil, places[ordinal].contains(from.name), !places[ordinal].contains(to.name)
+                    guard cluster.shards[ordinal].nodes != nil, hosts[ordinal].contains(from.name), !hosts[ordinal].contains(to.name)
                     else {
                         return false
                     }
-                    return datacenterCount(places[ordinal].map { $0 == from.name ? to.name : $0 }) >= datacenterCount(places[ordinal])
+                    return datacenterCount(hosts[ordinal].map { $0 == from.name ? to.name : $0 }) >= datacenterCount(hosts[ordinal])
                 }
                 if let ordinal { return (ordinal, from.name, to.name) }
             }
@@ -67,14 +66,14 @@ package struct ClusterBalance: Hashable, Sendable {
 
     // MARK: Leaders and sizes
 
-    private mutating func balanceLeaders(_ places: [[String]], _ status: ClusterStatus) {
+    private mutating func balanceLeaders(_ hosts: [[String]], _ status: ClusterStatus) {
         let present = cluster.shards.map { shard in
             shard.preferredLeader.flatMap { cluster.node($0)?.name } ?? status.leader(of: shard.name)
         }
-        var leaders = zip(present, places).map { leader, nodes in leader.flatMap { nodes.contains($0) ? $0 : nil } ?? nodes.first ?? "" }
+        var leaders = zip(present, hosts).map { leader, nodes in leader.flatMap { nodes.contains($0) ? $0 : nil } ?? nodes.first ?? "" }
         func count(_ node: String) -> Int { leaders.count { $0 == node } }
-        while let (ordinal, node) = places.indices.lazy.compactMap({ ordinal -> (Int, String)? in
-            guard let least = places[ordinal].min(by: { count($0) < count($1) }), count(leaders[ordinal]) - count(least) > 1 else {
+        while let (ordinal, node) = hosts.indices.lazy.compactMap({ ordinal -> (Int, String)? in
+            guard let least = hosts[ordinal].min(by: { count($0) < count($1) }), count(leaders[ordinal]) - count(least) > 1 else {
                 return nil
             }
             return (ordinal, least)
@@ -98,7 +97,7 @@ package struct ClusterBalance: Hashable, Sendable {
 }
 
 extension ClusterBalance.Advice: CustomStringConvertible {
-    /// As the cluster file has it, where it is a field.
+    /// Uses the cluster file's syntax for a field.
     package var description: String {
         switch self {
         case .nodes(let shard, let nodes): "\(shard): nodes: [\(nodes.joined(separator: ", "))]"
@@ -120,8 +119,8 @@ extension ClusterBalance {
         for shard in splitting { lines += try split(shard, file, status, access) }
         guard splitting.isEmpty else { return lines + [ending] }
         guard status.nodes.allSatisfy({ $0.status != nil }) else {
-            let silent = status.nodes.filter { $0.status == nil }.map(\.name).joined(separator: ", ")
-            throw .unavailable("\(silent) of \(path) do not answer, so nobody knows what every node has to do")
+            let unreachable = status.nodes.filter { $0.status == nil }.map(\.name).joined(separator: ", ")
+            throw .unavailable("\(unreachable) of \(path) do not answer, so nobody knows what every node has to do")
         }
         let advice = ClusterBalance(cluster, status).advice
         guard !advice.isEmpty else { return ["every node has about the same to do: there is nothing to change"] }
@@ -133,7 +132,7 @@ extension ClusterBalance {
         return lines + [ending]
     }
 
-    /// The lines that take the place of the shard's own. Both halves keep its other fields.
+    /// Returns the lines that replace the shard's line. Both halves keep its other fields.
     private static func split(_ name: String, _ file: ParsedFile, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure)
         -> [String]
     {

@@ -10,16 +10,13 @@ package struct ClusterChange {
     private let access: NodeAccess
     private let map: MapChange
     private let waitSeconds: Int
-    private let say: (String) -> Void
     private var changes: ShardChanges
 
     private static let interval: UInt32 = 300_000
 
-    /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` says how long a move may stand still. With `epoch`,
-    /// the map has to be at that one.
-    package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int, say: @escaping (String) -> Void)
-        throws(ExitFailure)
-    {
+    /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` is the timeout for a move without progress. With `epoch`, the map has to be
+    /// at that epoch.
+    package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int) throws(ExitFailure) {
         let file = try ParsedFile(path: configurationPath)
         cluster = file.cluster
         path = configurationPath
@@ -27,30 +24,29 @@ package struct ClusterChange {
         map = try MapChange(file, path: configurationPath, access: access, waitSeconds: waitSeconds)
         if let epoch, epoch != map.former.epoch, map.former.rows != file.rows { throw ClusterMap.conflict }
         self.waitSeconds = waitSeconds
-        self.say = say
-        changes = ShardChanges(to: cluster, say: say)
+        changes = ShardChanges(to: cluster, output: printNow)
     }
 
-    /// Says what is going to happen. Returns false if there is nothing to do.
+    /// Prints the plan. Returns false if there is nothing to do.
     package func showPlan() throws(ExitFailure) -> Bool {
         let status = map.status().withMap
         try check(status)
         // New nodes can join only once the map has them.
         if let obstacle = missingMajority(status, among: map.running) { throw .unavailable(obstacle) }
-        // A shard that no node knows yet begins where it is wanted.
+        // A new shard is created on its target nodes, and needs no move.
         let known = Set(map.running.shards.map(\.name))
         let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.present.isEmpty }
         let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
         let lines = map.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
-        for line in lines { say(line) }
-        if lines.isEmpty { say("every shard is where \(path) wants it: there is nothing to do") }
+        for line in lines { printNow(line) }
+        if lines.isEmpty { printNow("every shard is where \(path) wants it: there is nothing to do") }
         return !lines.isEmpty
     }
 
     /// Returns once every shard is where it should be.
     package mutating func run() throws(ExitFailure) {
         try moveMapFromRemovedNodes()
-        try map.run(say: say)
+        try map.run()
         try map.wait { missingMajority(map.status(), among: cluster) }
         var deadline = time(nil) + waitSeconds
         while true {
@@ -58,9 +54,9 @@ package struct ClusterChange {
             guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw ClusterMap.conflict }
             guard let round = changes.advance(status, at: time(nil), ask: commands(status)) else {
                 try map.finish()
-                return say("every shard is where \(path) wants it")
+                return printNow("every shard is where \(path) wants it")
             }
-            if round.hasNews { deadline = time(nil) + waitSeconds }
+            if round.hasProgress { deadline = time(nil) + waitSeconds }
             guard time(nil) < deadline else {
                 let names = round.shards.joined(separator: ", ")
                 throw .unavailable("nothing has moved for \(waitSeconds) s: \(names); look with decree status, and run this again")
@@ -70,9 +66,9 @@ package struct ClusterChange {
     }
 
     private func warnings(_ status: ClusterStatus) -> [String] {
-        let silent = cluster.nodes.map(\.name).filter { !status.answers($0) }.joined(separator: ", ")
-        guard cluster.shards.count > map.running.shards.count, !silent.isEmpty else { return [] }
-        return ["new shards wait for \(silent); until then commands for all keys, like SCAN, fail"]
+        let unreachable = cluster.nodes.map(\.name).filter { !status.answers($0) }.joined(separator: ", ")
+        guard cluster.shards.count > map.running.shards.count, !unreachable.isEmpty else { return [] }
+        return ["new shards wait for \(unreachable); until then commands for all keys, like SCAN, fail"]
     }
 
     private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }
@@ -98,7 +94,7 @@ package struct ClusterChange {
         }
     }
 
-    /// A shard can pass on only keys that it has, and a split can't be taken back.
+    /// A shard can pass on only keys that it has, and a split can't be undone.
     private func checkSource(of shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
         guard !map.running.shards.contains(where: { $0.id == shard.id }),
             let source = cluster.shards.first(where: { $0.id == shard.source }),
@@ -120,16 +116,17 @@ package struct ClusterChange {
     /// Only the nodes of `known` have to answer.
     private func missingMajority(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
         for move in changes.moves(status) where Set(move.present) != Set(move.wanted) && !move.present.isEmpty {
-            let silent = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
-            guard silent.count * 2 >= move.wanted.count else { continue }
-            return "\(move.shard) would lose its majority: \(silent.joined(separator: ", ")) do not answer; start them, and run this again"
+            let unreachable = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
+            guard unreachable.count * 2 >= move.wanted.count else { continue }
+            return
+                "\(move.shard) would lose its majority: \(unreachable.joined(separator: ", ")) do not answer; start them, and run this again"
         }
         return nil
     }
 
     // MARK: Steps
 
-    /// Nobody talks to a removed node, so the map has to leave it before.
+    /// The other nodes stop talking to a removed node, so the map's replica has to move away first.
     private mutating func moveMapFromRemovedNodes() throws(ExitFailure) {
         let (map, removed) = (map, removed)
         guard !removed.isEmpty else { return }
@@ -141,8 +138,8 @@ package struct ClusterChange {
     }
 
     private func commands(_ status: ClusterStatus) -> ShardChanges.Ask {
-        { [access] node, words, seconds in
-            Result { () throws(QueryError) in try status.ask(node, words, access, seconds: seconds) }
+        { [access] node, arguments, seconds in
+            Result { () throws(QueryError) in try status.ask(node, arguments, access, seconds: seconds) }
         }
     }
 }

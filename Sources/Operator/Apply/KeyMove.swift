@@ -2,11 +2,11 @@ import ClusterFile
 package import Node
 package import Sharding
 
-/// Keys that a shard is still to get from another one, as the cluster file says with `from:`.
+/// A pending transfer of keys to a shard whose entry in the cluster file has `from:`.
 package struct KeyMove: Hashable, Sendable {
     package let shard: String
     package let source: String
-    /// The node that leads the source, as far as is known. It moves the keys.
+    /// The source's leader, if it is known. It moves the keys.
     package let leader: String?
     private let keys: String
 
@@ -22,7 +22,7 @@ package struct KeyMove: Hashable, Sendable {
         keys = shard.keys.text
     }
 
-    /// As an operator reads it before it begins.
+    /// The move's line in the plan.
     package var description: String { "\(shard): gets its keys, \(keys), from \(source); both serve meanwhile" }
 }
 
@@ -30,7 +30,7 @@ extension ClusterStatus {
     static let keysAreMoving = ExitFailure.unavailable(
         "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply is through")
 
-    /// The shards that have got keys from others. Throws while keys are moving.
+    /// The shards that have received keys from others. Throws while keys are moving.
     func shardsWithMovedKeys() throws(ExitFailure) -> Set<String> {
         let moves = nodes.flatMap { node in node.status?.shards.flatMap { $0.keyMoves ?? [] } ?? [] }
         guard moves.allSatisfy({ $0.stage == StatusDocument.KeyMove.finished }) else { throw Self.keysAreMoving }

@@ -4,9 +4,9 @@ import Node
 import RESP
 import Sharding
 
-/// The first part of `decree apply`: writes the cluster file into the map, and sees that the running nodes take it up.
+/// The first part of `decree apply`: writes the cluster file into the map, and waits until the running nodes have adopted it.
 struct MapChange {
-    /// What the nodes ran with when the command began.
+    /// The nodes' configuration when the command began.
     let running: ClusterDescription
     /// The same as `former` where the map has the file already.
     let next: ClusterMap
@@ -15,14 +15,14 @@ struct MapChange {
     private let path: String
     private let access: NodeAccess
     private let waitSeconds: Int
-    /// Of the nodes that answered, by their names.
+    /// The file's effect on each node that answered, by name.
     private let effects: [String: FileEffect]
 
-    /// A new cluster needs a moment for its map, and so does an election.
+    /// A new cluster needs time to create its map, and so does an election.
     private static let readingSeconds = 10
-    private static let answerSeconds = 30
+    private static let timeoutSeconds = 30
 
-    /// Reads the map, and asks the nodes. Throws if one of them can't go on with the file.
+    /// Reads the map, and asks the nodes. Throws if a node rejects the file.
     init(_ file: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
         self.file = file
         self.path = path
@@ -45,7 +45,7 @@ struct MapChange {
         let newestEpoch = max(former.epoch, status.newestMap?.epoch ?? 0)
         let keys = file.rows.keys(changedSince: former.rows)
         let subject = keys.isEmpty ? "the nodes' own files" : keys.prefix(8).joined(separator: ", ") + (keys.count > 8 ? " and more" : "")
-        let change = "\(subject), since \(LogLine.time().prefix(19))Z"
+        let change = "\(subject), since \(Date().formatted(.iso8601))"
         next = isInMap && newestEpoch == former.epoch ? former : ClusterMap(epoch: newestEpoch + 1, rows: file.rows, change: change)
         self.former = former
         self.running = running
@@ -70,24 +70,24 @@ struct MapChange {
 
     func status() -> ClusterStatus { Self.status(file.cluster, running, access) }
 
-    func run(say: (String) -> Void) throws(ExitFailure) {
+    func run() throws(ExitFailure) {
         guard next.change != nil else { return }
-        // Nothing is written that could not be carried through now.
+        // The map is written only if every restart is possible now.
         for name in names(.restart) { try wait { status().obstacle(toRestartOf: name) } }
         let json = JSONText.of(next)
         if next != former { _ = try Self.askMap(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
-        // The nodes would find it by themselves within a second, unless its new addresses part them first.
+        // The nodes poll the map every second, but its new addresses could disconnect them before that.
         let before = status()
-        for node in file.cluster.nodes { _ = try tell(node.name, [json], before) }
+        for node in file.cluster.nodes { _ = try sendTake(node.name, [json], before) }
         var current = status()
         for name in file.cluster.nodes.map(\.name) {
             let effect = current.answers(name) ? try Self.effect(of: file, path, on: name, current, access) : nil
             if effect == .restart { try wait { status().obstacle(toRestartOf: name) } }
-            guard effect != nil, let reply = try tell(name, [json, file.text], current) else {
-                say("\(name): does not answer, and follows the map once it runs")
+            guard effect != nil, let reply = try sendTake(name, [json, file.text], current) else {
+                printNow("\(name): does not answer, and follows the map once it runs")
                 continue
             }
-            if case .simple(let text) = reply, reply != .ok { say("\(name): \(text)") }
+            if case .simple(let text) = reply, reply != .ok { printNow("\(name): \(text)") }
             if effect == .restart {
                 try wait {
                     current = status()
@@ -95,7 +95,7 @@ struct MapChange {
                     return effect == .same ? nil : "\(name) has not started with \(path): its log says why"
                 }
             }
-            if effects[name] != .same { say("\(name): runs with the new cluster file") }
+            if effects[name] != .same { printNow("\(name): runs with the new cluster file") }
         }
     }
 
@@ -103,7 +103,7 @@ struct MapChange {
         guard next.change != nil else { return }
         _ = try Self.askMap(["FINISH", "\(next.epoch)"], access, seconds: waitSeconds, status: status)
         let (status, json) = (status(), JSONText.of(ClusterMap(epoch: next.epoch, rows: next.rows)))
-        for node in status.nodes { _ = try tell(node.name, [json], status) }
+        for node in status.nodes { _ = try sendTake(node.name, [json], status) }
     }
 
     func wait(while obstacle: () -> String?) throws(ExitFailure) {
@@ -117,9 +117,9 @@ struct MapChange {
     private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
 
     /// Nil if the node does not answer.
-    private func tell(_ node: String, _ words: [String], _ status: ClusterStatus) throws(ExitFailure) -> RESPValue? {
+    private func sendTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> RESPValue? {
         guard status.answers(node) else { return nil }
-        do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + words, access, seconds: Self.answerSeconds) } catch {
+        do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
             guard error.isAnswer, !error.description.hasPrefix("BUSY") else { return nil }
             throw .unavailable("\(node) has not taken up \(path): \(error.reason)")
         }
@@ -130,7 +130,7 @@ struct MapChange {
         of file: ParsedFile, _ path: String, on node: String, _ status: ClusterStatus, _ access: NodeAccess
     ) throws(ExitFailure) -> FileEffect? {
         do throws(QueryError) {
-            return try status.ask(node, ["MAP", "CHECK", file.text], access, seconds: answerSeconds).text.flatMap(FileEffect.init)
+            return try status.ask(node, ["MAP", "CHECK", file.text], access, seconds: timeoutSeconds).text.flatMap(FileEffect.init)
         } catch {
             guard error.isFinal else { return nil }
             throw .configuration("\(path) does not fit \(node): \(error.reason)")
@@ -167,7 +167,7 @@ struct MapChange {
 
     /// Sends `DECREE MAP` to the map's leader, or else to any node that has had the map, until there is a definite answer.
     private static func askMap(
-        _ words: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
+        _ arguments: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
     ) throws(ExitFailure) -> (node: String, reply: RESPValue) {
         let deadline = time(nil) + seconds
         var reason = "the cluster has no map yet: all nodes have to run this release, and to reach each other once"
@@ -175,7 +175,7 @@ struct MapChange {
             let status = gather()
             let informed = status.nodes.filter { $0.status?.map?.epoch ?? 0 > 0 }
             if let node = status.withMap.leader(of: ClusterDescription.mapName) ?? informed.randomElement()?.name {
-                do throws(QueryError) { return (node, try status.ask(node, ["MAP"] + words, access, seconds: answerSeconds)) } catch {
+                do throws(QueryError) { return (node, try status.ask(node, ["MAP"] + arguments, access, seconds: timeoutSeconds)) } catch {
                     guard !error.isFinal else { throw .configuration(error.reason) }
                     reason = "\(node): \(error)"
                 }
@@ -187,7 +187,7 @@ struct MapChange {
 }
 
 extension QueryError {
-    /// Another attempt would get the same answer.
+    /// A retry would get the same answer.
     fileprivate var isFinal: Bool { isAnswer && !description.hasPrefix("BUSY") && !description.hasPrefix("UNAVAILABLE") }
 
     var reason: String { String(description.trimmingPrefix("ERR ")) }

@@ -1,16 +1,16 @@
 package import Node
 package import Sharding
 
-/// What is left to do until a shard's replicas are where the cluster file wants them. It depends only on what the nodes report, so `decree apply` can
-/// be interrupted at any time, and run again from anywhere.
+/// The remaining steps that bring a shard's replicas to the nodes that the cluster file names. They depend only on the nodes' status, so `decree apply` can be
+/// interrupted at any time, and run again from any machine.
 package struct ReplicaMove: Hashable, Sendable {
     package enum Step: Hashable, Sendable {
-        /// The node has to make an empty replica, which then waits for its place.
+        /// The node has to create an empty replica, which then waits to become a member.
         case addReplica(on: String)
         case addWitness(on: String)
-        /// The group does without the node's replica, so that its files can go.
+        /// The group no longer needs the node's replica, so its files can be deleted.
         case removeReplica(on: String)
-        /// The leader has to be asked for the members. It goes on by itself, but not for long.
+        /// The leader has to be asked for the new membership. It pursues the request only briefly, so each round repeats it.
         case setMembers(leader: String)
         /// Nothing can be done at the moment. The text says why.
         case wait(String)
@@ -23,7 +23,7 @@ package struct ReplicaMove: Hashable, Sendable {
     package let next: [String]
     private let wantedWitnesses: [String]
     private let presentWitnesses: [String]
-    /// Where they are, as the leader says. Empty where nobody leads.
+    /// The current members, according to the leader. Empty without a leader.
     package let present: [String]
     /// How much a new replica has to copy, as far as is known.
     package let byteCount: UInt64
@@ -56,7 +56,7 @@ package struct ReplicaMove: Hashable, Sendable {
         let isSettled =
             missing.isEmpty && present.count == next.count && members.allSatisfy(\.isVoter) && view.isConfigurationPending != true
         let change: [Step] = isSettled ? [] : [.setMembers(leader: leader)]
-        steps = (preparations.isEmpty ? change : preparations) + left.compactMap { Self.clearance($0, name, status, isStored: isStored) }
+        steps = (preparations.isEmpty ? change : preparations) + left.compactMap { Self.cleanup($0, name, status, isStored: isStored) }
     }
 
     /// A replica keeps its role for life. So a member that is to have the other role leaves the group, and comes back as a new replica. One member
@@ -71,7 +71,7 @@ package struct ReplicaMove: Hashable, Sendable {
         return staying.filter { $0 != leaving.node } + added
     }
 
-    /// What has to happen before a node can get a place. Nil where it is ready.
+    /// The step that a node needs before it can become a member. Nil if it is ready.
     private static func preparation(_ node: String, _ shard: String, _ status: ClusterStatus, isWitness: Bool, isStored: Bool) -> Step? {
         guard let answer = status.nodes.first(where: { $0.name == node }), answer.status != nil else {
             return .wait("\(node) does not answer")
@@ -79,13 +79,13 @@ package struct ReplicaMove: Hashable, Sendable {
         guard let replica = status.replica(of: shard, on: node), replica.hasReplica else {
             return isWitness ? .addWitness(on: node) : .addReplica(on: node)
         }
-        guard replica.hasKeys != isWitness else { return clearance(node, shard, status, isStored: isStored) }
-        // A replica that has had a place before can't take another one. It begins anew.
+        guard replica.hasKeys != isWitness else { return cleanup(node, shard, status, isStored: isStored) }
+        // A former member's replica can't rejoin. An empty one replaces it.
         return replica.isDispensable == true && replica.chosenUpTo > 0 ? removal(from: node, isStored: isStored) : nil
     }
 
-    /// What to do about a node that neither is a member nor is to be one.
-    private static func clearance(_ node: String, _ shard: String, _ status: ClusterStatus, isStored: Bool) -> Step? {
+    /// The step that removes a leftover replica from a node that is neither a current nor a future member.
+    private static func cleanup(_ node: String, _ shard: String, _ status: ClusterStatus, isStored: Bool) -> Step? {
         guard let replica = status.replica(of: shard, on: node), replica.hasReplica else { return nil }
         guard replica.isDispensable == true else { return .wait("\(node) has not heard yet that the group does without it") }
         return removal(from: node, isStored: isStored)
@@ -95,7 +95,7 @@ package struct ReplicaMove: Hashable, Sendable {
         isStored ? .removeReplica(on: node) : .wait("\(node) keeps its replica until most members have the whole log")
     }
 
-    /// The move as an operator reads it before it begins.
+    /// The move's line in the plan.
     package var description: String {
         guard !present.isEmpty else { return "\(shard): has no leader at the moment, so nobody knows where its replicas are" }
         let before = present.map { presentWitnesses.contains($0) ? "\($0) (witness)" : $0 }

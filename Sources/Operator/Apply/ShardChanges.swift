@@ -2,61 +2,59 @@ package import Node
 package import RESP
 package import Sharding
 
-/// The second part of `decree apply`: splits shards and moves replicas, in rounds. Each round goes by a new status. It has no socket and no
-/// clock, so the simulator runs it too.
+/// The second part of `decree apply`: splits shards and moves replicas, in rounds. Each round uses a fresh status. It has no socket and no clock, so the
+/// simulator runs it too.
 package struct ShardChanges {
-    /// Sends one of Decree's own commands to a node, and waits for so many seconds at most.
-    package typealias Ask = (_ node: String, _ words: [String], _ seconds: Int) -> Result<RESPValue, QueryError>
+    /// Sends a `DECREE` command to a node, with a timeout.
+    package typealias Ask = (_ node: String, _ arguments: [String], _ seconds: Int) -> Result<RESPValue, QueryError>
 
     package struct Round {
-        /// Those that it has worked on.
+        /// The shards that the round has worked on.
         package let shards: [String]
-        /// Whether any of them has got further.
-        package let hasNews: Bool
+        /// Whether any of them has made progress.
+        package let hasProgress: Bool
     }
 
     private let cluster: ClusterDescription
-    private let say: (String) -> Void
-    /// What was last said of each shard.
-    private var said: [String: String] = [:]
-    /// What held a shard up when it was last looked at. Most of it passes at once, and is not worth a line.
+    private var progress: ProgressLines
+    /// Why each shard was blocked in the last round. Most causes pass at once, so only one that repeats is printed.
     private var obstacles: [String: String] = [:]
-    /// When the number of a shard's copied keys was last said.
+    /// When each shard's count of copied keys was last printed.
     private var countedAt: [String: Int] = [:]
 
     private static let secondsBetweenCounts: Int = 5
     /// Each move copies a whole table, and every node has other work to do.
     private static let movesMax: Int = 4
-    private static let answerSeconds: Int = 5
+    private static let timeoutSeconds: Int = 5
     /// A node that removes a replica first lets its clients' commands finish.
     private static let removingSeconds: Int = 30
 
-    package init(to cluster: ClusterDescription, say: @escaping (String) -> Void) {
+    package init(to cluster: ClusterDescription, output: @escaping (String) -> Void) {
         self.cluster = cluster
-        self.say = say
+        progress = ProgressLines(output: output)
     }
 
     /// Takes the next steps. Nil if every shard is where it should be. The status has to include the map (`withMap`).
     package mutating func advance(_ status: ClusterStatus, at second: Int, ask: Ask) -> Round? {
         addFirstReplicas(status, ask)
         let keyMoves = keyMoves(status)
-        // A shard whose keys move stays where it is until then.
+        // A shard's replicas do not move while its keys do.
         let splitting = Set(keyMoves.flatMap { [$0.shard, $0.source] })
         let moves = moves(status).filter { !splitting.contains($0.shard) }
         let busy = splitting.union(moves.map(\.shard))
         let leaders = leaderMoves(status).filter { !busy.contains($0.shard) }
         if busy.isEmpty, leaders.isEmpty { return nil }
         // Moves that have begun come first.
-        let begun = moves.filter { said[$0.shard] != nil }
-        let current = (begun + moves.filter { said[$0.shard] == nil }).prefix(Self.movesMax)
-        let before = said
+        let begun = moves.filter { progress.lines[$0.shard] != nil }
+        let current = (begun + moves.filter { progress.lines[$0.shard] == nil }).prefix(Self.movesMax)
+        let before = progress.lines
         for move in keyMoves.prefix(Self.movesMax) { perform(move, status, at: second, ask) }
         for move in current { perform(move, status, ask) }
-        for (shard, line) in leaders where said.updateValue(line, forKey: shard) != line { say("\(shard): \(line)") }
-        return Round(shards: keyMoves.map(\.shard) + current.map(\.shard) + leaders.map(\.shard), hasNews: said != before)
+        for (shard, line) in leaders { progress.report(line, of: shard) }
+        return Round(shards: keyMoves.map(\.shard) + current.map(\.shard) + leaders.map(\.shard), hasProgress: progress.lines != before)
     }
 
-    /// Takes the next steps by which the map leaves these nodes. False once it has.
+    /// Takes the next steps that move the map's replicas off these nodes. Returns false once they have moved.
     mutating func moveMap(of running: ClusterDescription, awayFrom removed: [String], _ status: ClusterStatus, ask: Ask) -> Bool {
         let move = ReplicaMove(mapGroup(among: running.nodes.filter { !removed.contains($0.name) }, status), of: running, status)
         guard !move.steps.isEmpty else { return false }
@@ -74,7 +72,7 @@ package struct ShardChanges {
         }
     }
 
-    /// The map does not wait for a node that is away.
+    /// The map does not wait for an unreachable node.
     private func mapGroup(among nodes: [NodeDescription], _ status: ClusterStatus) -> ShardDescription {
         let voters = status.mapVoters
         return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
@@ -97,7 +95,7 @@ package struct ShardChanges {
         for shard in cluster.shards where shard.source != nil && status.leader(of: shard.name) == nil {
             for node in cluster.nodes(of: shard).compactMap({ cluster.node($0) })
             where status.replica(of: shard.name, on: node.name)?.hasReplica == false {
-                _ = ask(node.name, ["REPLICA", shard.witnesses.contains(node.id) ? "WITNESS" : "ADD", shard.name], Self.answerSeconds)
+                _ = ask(node.name, ["REPLICA", shard.witnesses.contains(node.id) ? "WITNESS" : "ADD", shard.name], Self.timeoutSeconds)
             }
         }
     }
@@ -110,22 +108,22 @@ package struct ShardChanges {
         if !awaited.isEmpty, status.leader(of: move.shard) == nil {
             line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
         } else if let leader = move.leader {
-            switch ask(leader, ["SPLIT", move.shard], Self.answerSeconds) {
+            switch ask(leader, ["SPLIT", move.shard], Self.timeoutSeconds) {
             case .success(let reply): line = reply == .ok ? "has its keys" : reply.text ?? "\(reply)"
             case .failure(let error): line = "\(leader): \(error)"
             }
         }
-        guard said.updateValue(line, forKey: move.shard) != line else { return }
+        guard progress.lines.updateValue(line, forKey: move.shard) != line else { return }
         // The number of keys grows all the time.
         let isCount = line.first?.isNumber ?? false
         if isCount, second < countedAt[move.shard, default: 0] + Self.secondsBetweenCounts { return }
         if isCount { countedAt[move.shard] = second }
-        say("\(move.shard): \(line)")
+        progress.output("\(move.shard): \(line)")
     }
 
     private mutating func perform(_ move: ReplicaMove, _ status: ClusterStatus, _ ask: Ask) {
-        func refusal(_ node: String, _ words: [String], seconds: Int = Self.answerSeconds) -> String? {
-            if case .failure(let error) = ask(node, words, seconds) { "\(node): \(error)" } else { nil }
+        func refusal(_ node: String, _ arguments: [String], seconds: Int = Self.timeoutSeconds) -> String? {
+            if case .failure(let error) = ask(node, arguments, seconds) { "\(node): \(error)" } else { nil }
         }
         var (line, obstacle) = ("", String?.none)
         for step in move.steps {
@@ -137,7 +135,7 @@ package struct ShardChanges {
             case .removeReplica(let node):
                 line = refusal(node, ["REPLICA", "REMOVE", move.shard], seconds: Self.removingSeconds) ?? "\(node) removes its replica"
             case .setMembers(let leader):
-                line = refusal(leader, ["MEMBERS", move.shard] + move.next) ?? progress(of: move, status)
+                line = refusal(leader, ["MEMBERS", move.shard] + move.next) ?? progressText(of: move, status)
             case .wait(let text): obstacle = text
             }
         }
@@ -146,16 +144,12 @@ package struct ShardChanges {
             guard obstacles[move.shard] == obstacle else { return }
             line = obstacle
         }
-        if said.updateValue(line, forKey: move.shard) != line { say("\(move.shard): \(line)") }
+        progress.report(line, of: move.shard)
     }
 
-    private func progress(of move: ReplicaMove, _ status: ClusterStatus) -> String {
-        let learners = move.wanted.filter { name in
-            status.leader(of: move.shard).flatMap { status.replica(of: move.shard, on: $0) }?.members?.contains {
-                $0.node == name && !$0.isVoter
-            }
-                ?? false
-        }
+    private func progressText(of move: ReplicaMove, _ status: ClusterStatus) -> String {
+        let members = status.leader(of: move.shard).flatMap { status.replica(of: move.shard, on: $0) }?.members ?? []
+        let learners = move.wanted.filter { name in members.contains { $0.node == name && !$0.isVoter } }
         guard !learners.isEmpty else { return "its members become \(move.next.joined(separator: ", "))" }
         let parts = learners.map { name in
             let fetching = status.replica(of: move.shard, on: name)?.fetching

@@ -1,6 +1,5 @@
 package import ClusterFile
 import Foundation
-import Glibc
 import KeyValue
 import Node
 import Paxos
@@ -8,28 +7,24 @@ import RESP
 import Sharding
 import Storage
 
-/// `decree backup`: copies each shard's table, as of one slot, into a plain SQLite file. It streams the copy from a node that goes on
-/// serving.
+/// `decree backup`: copies each shard's table, as of one slot, into a plain SQLite file. The node keeps serving while it streams the copy.
 package struct ClusterBackup {
     private let access: NodeAccess
     private let out: String
-    private let say: (String) -> Void
 
     /// Making a snapshot of a large table takes a while.
-    private static let makingSeconds = 600
-    private static let pieceSeconds = 30
+    private static let snapshotTimeoutSeconds = 600
+    private static let readTimeoutSeconds = 30
 
     /// `out` is a directory that does not exist yet. For a cluster with a single shard it may also be a file whose name ends in `.sqlite`.
-    package init(access: NodeAccess, out: String, say: @escaping (String) -> Void) {
+    package init(access: NodeAccess, out: String) {
         self.access = access
         self.out = out
-        self.say = say
     }
 
     package func run() throws(ExitFailure) {
         let status = try ClusterStatus.gather(from: access)
-        // A node with an old map lacks the newest shards.
-        let shards = status.nodes.compactMap { $0.status?.shards }.max { $0.count < $1.count } ?? []
+        let shards = status.newestShards
         guard !FileManager.default.fileExists(atPath: out) else {
             throw .configuration("\(out) is there already: a backup is never written over anything; name another place")
         }
@@ -41,9 +36,7 @@ package struct ClusterBackup {
             return
         }
         guard mkdir(out, 0o755) == 0 else { throw OutputFile.failure("make", out) }
-        do throws(ExitFailure) {
-            try copy(shards, status)
-        } catch {
+        do throws(ExitFailure) { try copy(shards, status) } catch {
             // This removes the directory only if it is empty.
             rmdir(out)
             throw error
@@ -52,9 +45,9 @@ package struct ClusterBackup {
 
     private func copy(_ shards: [StatusDocument.Shard], _ status: ClusterStatus) throws(ExitFailure) {
         let moved = try status.shardsWithMovedKeys()
-        var manifest = BackupManifest(cluster: status.cluster, takenAt: Self.now(), version: Version.text, shards: [])
+        var manifest = BackupManifest(cluster: status.cluster, takenAt: Date().formatted(.iso8601), version: Version.text, shards: [])
         for shard in shards { manifest.shards.append(try copy(shard, to: "\(out)/\(shard.name).sqlite", status)) }
-        // Only leaders report splits, and a shard may have none just now. So the files are asked too.
+        // Only leaders report splits, and a shard may have no leader right now. So the copied files are checked too.
         let last = try ClusterStatus.gather(from: access)
         let hasNewShard = last.nodes.contains { $0.status?.shards.count ?? 0 > shards.count }
         guard try last.shardsWithMovedKeys().isSubset(of: moved), !hasNewShard, try splits(in: manifest).fitTogether else {
@@ -63,7 +56,7 @@ package struct ClusterBackup {
         let file = try OutputFile("\(out)/\(BackupManifest.name)")
         try file.write(Array((JSONText.of(manifest) + "\n").utf8))
         try file.finish()
-        say("\(out) is whole: \(manifest.shards.count) shards")
+        printNow("\(out) is whole: \(manifest.shards.count) shards")
     }
 
     private func splits(in manifest: BackupManifest) throws(ExitFailure) -> CopiedSplits {
@@ -84,9 +77,9 @@ package struct ClusterBackup {
         var reasons: [String] = []
         for client in hosts.filter({ $0 == access.endpoint }) + hosts.filter({ $0 != access.endpoint }) {
             do throws(ExitFailure) {
-                var node = try connection(to: client)
+                var node = try Self.asking { () throws(QueryError) in try NodeClient(Address(client: client), access) }
                 let offer = try Self.makeSnapshot(of: shard.name, atLeast: chosen, &node)
-                say("\(shard.name): slot \(offer.slot), \(offer.byteCount) bytes, from \(client)")
+                printNow("\(shard.name): slot \(offer.slot), \(offer.byteCount) bytes, from \(client)")
                 return try receive(shard, offer, to: path, &node)
             } catch {
                 // If the file can't be written here, another node does not help.
@@ -104,7 +97,9 @@ package struct ClusterBackup {
     }
 
     private static func makeSnapshot(of shard: String, atLeast chosen: UInt64, _ node: inout NodeClient) throws(ExitFailure) -> Offer {
-        let reply = try ask(["DECREE", "SNAPSHOT", shard], timeoutSeconds: makingSeconds, &node)
+        let reply = try asking { () throws(QueryError) in
+            try node.ask(["DECREE", "SNAPSHOT", shard], timeoutSeconds: snapshotTimeoutSeconds)
+        }
         guard case .array(let items) = reply, items.count == 3, case .integer(let slot) = items[0], case .integer(let byteCount) = items[1],
             case .bulk(let digits) = items[2], let hash = UInt64(String(decoding: digits, as: UTF8.self), radix: 16), slot >= 0,
             byteCount > 0
@@ -122,8 +117,8 @@ package struct ClusterBackup {
         let file = try OutputFile(path)
         var offset: UInt64 = 0
         while offset < offer.byteCount {
-            let words = ["DECREE", "SNAPSHOT", "READ", shard.name, String(offer.slot), String(offset)]
-            let reply = try Self.ask(words, timeoutSeconds: Self.pieceSeconds, &node)
+            let arguments = ["DECREE", "SNAPSHOT", "READ", shard.name, String(offer.slot), String(offset)]
+            let reply = try Self.asking { () throws(QueryError) in try node.ask(arguments, timeoutSeconds: Self.readTimeoutSeconds) }
             guard case .bulk(let bytes) = reply, !bytes.isEmpty else { throw .unavailable("the snapshot ends early") }
             try file.write(bytes)
             checksum.add(bytes)
@@ -138,25 +133,8 @@ package struct ClusterBackup {
             hash: hexadecimal(offer.hash))
     }
 
-    private static func ask(_ words: [String], timeoutSeconds: Int, _ node: inout NodeClient) throws(ExitFailure) -> RESPValue {
-        do throws(QueryError) {
-            return try node.ask(words, timeoutSeconds: timeoutSeconds)
-        } catch {
-            throw .unavailable("\(error)")
-        }
-    }
-
-    private func connection(to client: String) throws(ExitFailure) -> NodeClient {
-        do throws(QueryError) {
-            guard let address = try? Address(text: client) else { throw QueryError("no address: \(client)") }
-            return try NodeClient(address, access)
-        } catch {
-            throw .unavailable("\(error)")
-        }
-    }
-
-    private static func now() -> String {
-        let formatter = ISO8601DateFormatter()
-        return formatter.string(from: Date())
+    /// Runs `body` on a node's connection. A failure there lets the caller try another node.
+    private static func asking<Value: ~Copyable>(_ body: () throws(QueryError) -> Value) throws(ExitFailure) -> Value {
+        do { return try body() } catch { throw .unavailable("\(error)") }
     }
 }

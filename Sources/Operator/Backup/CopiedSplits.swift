@@ -1,7 +1,7 @@
 package import KeyValue
 package import Paxos
 
-/// The splits as the files of one backup record them. Each file is of another moment, so a split may have come between two of them.
+/// The splits that the files of one backup record. The files are copied at different times, so a split may have happened between two of them.
 package struct CopiedSplits {
     private let transfers: [ShardID: KeyTransfers]
 

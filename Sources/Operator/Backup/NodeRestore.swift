@@ -12,24 +12,19 @@ package struct NodeRestore {
     private let cluster: ClusterDescription
     private let node: NodeDescription
     private let directory: String
-    private let say: (String) -> Void
 
     /// Checks everything except the backup's files before anything is made.
-    package init(
-        backup: String, configurationPath: String, nodeName: String, directory: String, say: @escaping (String) -> Void
-    ) throws(ExitFailure) {
+    package init(backup: String, configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
         (cluster, node) = try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
         self.backup = backup
         self.directory = directory
-        self.say = say
         try RestorePlan.checkIsFree(directory)
         plan = try RestorePlan(backup: backup, cluster: cluster, node: node.id)
     }
 
-    /// No node starts in the directory until this has succeeded. After a restore that was refused, failed or was interrupted, it would
-    /// start empty.
+    /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
     package func run() throws(ExitFailure) {
-        for note in plan.notes { say(note) }
+        for note in plan.notes { printNow(note) }
         // The lock creates the directory, and keeps nodes out of it meanwhile.
         let lock = try storing { () throws(StorageError) in try NodeLock(directory: directory) }
         let mark = try storing { () throws(StorageError) in try RestoreMark(directory: directory) }
@@ -37,12 +32,12 @@ package struct NodeRestore {
         try storing { () throws(StorageError) in
             let ranges = RangeCheck(cluster, shards: try storedKeys())
             try ranges.requireAllReceivers()
-            for warning in try ranges.run() { say(warning) }
+            for warning in try ranges.run() { printNow(warning) }
             for item in plan.items { try restore(item) }
             try mark.remove()
         }
         withExtendedLifetime(lock) {}
-        say("\(directory) is node \(node.name)'s: restore the same backup for every other node, then start them all")
+        printNow("\(directory) is node \(node.name)'s: restore the same backup for every other node, then start them all")
     }
 
     /// The files of other nodes' shards count too, so that all nodes come to the same verdict.
@@ -59,7 +54,7 @@ package struct NodeRestore {
         let replica = try ReplicaDirectory(
             nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard), makesWitness: item.shard.witnesses.contains(node.id))
         let origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
-        say("\(item.shard.name): as of slot \(origin.slot)")
+        printNow("\(item.shard.name): as of slot \(origin.slot)")
     }
 
     private func storing<Result>(_ body: () throws(StorageError) -> Result) throws(ExitFailure) -> Result {

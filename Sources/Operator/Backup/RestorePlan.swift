@@ -1,6 +1,5 @@
 package import ClusterFile
 import Foundation
-import Glibc
 package import Paxos
 package import Sharding
 import Storage
@@ -15,9 +14,9 @@ package struct RestorePlan: Hashable, Sendable {
         fileprivate let saved: BackupManifest.Shard?
     }
 
-    /// Those of which the node has a replica, in the order of the cluster's shards.
+    /// The shards with a replica on this node, in the cluster's order.
     package let items: [Item]
-    /// What an operator should know, although it does not prevent the restore.
+    /// Warnings that do not prevent the restore.
     package let notes: [String]
 
     /// `path` is the directory or the single file that `decree backup` has made. Only `checkFiles` reads whole files.
@@ -97,35 +96,17 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// Reads the whole file, a piece at a time.
     private static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
-        defer { close(descriptor) }
+        guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
         var checksum = ChecksumStream()
         var byteCount: UInt64 = 0
-        while true {
-            let piece = try piece(of: descriptor, path, at: byteCount)
-            guard !piece.isEmpty else { break }
-            checksum.add(piece)
-            byteCount += UInt64(piece.count)
-        }
+        do {
+            while let piece = try file.read(upToCount: 256 << 10), !piece.isEmpty {
+                checksum.add(Array(piece))
+                byteCount += UInt64(piece.count)
+            }
+        } catch { throw OutputFile.failure("read", path) }
         guard byteCount == saved.bytes, checksum.checksum == UInt64(saved.hash, radix: 16) else {
             throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from backup.json")
         }
-    }
-
-    /// Each piece has the full size, except the last.
-    private static func piece(of descriptor: Int32, _ path: String, at offset: UInt64) throws(ExitFailure) -> [UInt8] {
-        let size = 256 << 10
-        var hasFailed = false
-        let bytes = [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
-            while count < size {
-                let read = pread(descriptor, buffer.baseAddress.map { $0 + count }, size - count, off_t(offset) + off_t(count))
-                hasFailed = read < 0
-                guard read > 0 else { return }
-                count += read
-            }
-        }
-        guard !hasFailed else { throw OutputFile.failure("read", path) }
-        return bytes
     }
 }

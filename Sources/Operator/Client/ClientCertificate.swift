@@ -2,7 +2,7 @@ package import ClusterFile
 import Foundation
 import NIOSSL
 
-/// What a command of `decree` shows to a cluster that lets only certified clients in.
+/// The certificate that a `decree` command presents to a cluster with `clients: certified`.
 package struct ClientCertificate: Hashable, Sendable {
     private let chain: [NIOSSLCertificate]
     private let key: NIOSSLPrivateKey

@@ -22,8 +22,7 @@ extension ClusterStatus {
         }
         let answers = first.nodes.map { member in
             let result = Result { () throws(QueryError) -> StatusDocument in
-                guard let address = try? Address(text: member.client) else { throw QueryError("no address: \(member.client)") }
-                return member.name == first.node ? first : try status(of: address, access)
+                member.name == first.node ? first : try status(of: Address(client: member.client), access)
             }
             return Answer(name: member.name, datacenter: member.datacenter, client: member.client, result)
         }
@@ -56,11 +55,9 @@ extension ClusterStatus {
     }
 
     /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
-    func ask(_ node: String, _ words: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> RESPValue {
-        guard let address = nodes.first(where: { $0.name == node }).flatMap({ try? Address(text: $0.client) }) else {
-            throw QueryError("the cluster file does not have it")
-        }
-        var client = try NodeClient(address, access)
-        return try client.ask(["DECREE"] + words, timeoutSeconds: seconds)
+    func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> RESPValue {
+        guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }
+        var client = try NodeClient(Address(client: answer.client), access)
+        return try client.ask(["DECREE"] + arguments, timeoutSeconds: seconds)
     }
 }

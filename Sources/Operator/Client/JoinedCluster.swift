@@ -14,8 +14,8 @@ package struct JoinedCluster {
         self.nodeName = nodeName
     }
 
-    /// Writes the file to `path`, over an older one. If nobody answers, a file that is there already will do.
-    package func takeFile(to path: String, directory: String, say: (String) -> Void) throws(ExitFailure) {
+    /// Writes the file to `path`, replacing an older one. If the node does not answer, an existing file is used.
+    package func takeFile(to path: String, directory: String, output: (String) -> Void) throws(ExitFailure) {
         let text: String
         let epoch: Int
         do throws(QueryError) {
@@ -24,13 +24,13 @@ package struct JoinedCluster {
             guard !error.isAnswer, FileManager.default.isReadableFile(atPath: path) else {
                 throw .unavailable("--join \(access.endpoint): \(error)")
             }
-            return say("\(access.endpoint) does not answer: going on with \(path)")
+            return output("\(access.endpoint) does not answer: going on with \(path)")
         }
-        // An older file would count as an edit, and take changes back.
+        // An older file would count as a local edit, and revert changes.
         if let own = try MapCopy.read(directory)?.map.epoch, own > max(epoch, ClusterMap.firstEpoch),
             FileManager.default.isReadableFile(atPath: path)
         {
-            return say("\(access.endpoint) has an older map than this node: going on with \(path)")
+            return output("\(access.endpoint) has an older map than this node: going on with \(path)")
         }
         try check(text)
         guard text != (try? FileText.read(path)) else { return }
@@ -39,7 +39,7 @@ package struct JoinedCluster {
         let file = try OutputFile(path)
         try file.write(Array(text.utf8))
         try file.finish()
-        say("\(path) has come from \(access.endpoint)")
+        output("\(path) has come from \(access.endpoint)")
     }
 
     private func fetch() throws(QueryError) -> (text: String, epoch: Int) {
@@ -54,17 +54,12 @@ package struct JoinedCluster {
         return (text, epoch)
     }
 
-    /// What another node says is not written over a good file before it has been read.
+    /// Validates the received file before it replaces a good one.
     private func check(_ text: String) throws(ExitFailure) {
-        do throws(ConfigurationProblem) {
-            let cluster = try ClusterFile.parse(text, file: "the cluster file of \(access.endpoint)")
-            guard cluster.node(named: nodeName) == nil else { return }
-            let names = cluster.nodes.map(\.name).joined(separator: ", ")
-            throw ConfigurationProblem(
-                file: "the cluster file of \(access.endpoint)", line: nil,
-                text: "has no node '\(nodeName)': the nodes are \(names). Add it to the cluster file, and run decree apply")
-        } catch {
-            throw .configuration("\(error)")
-        }
+        let name = "the cluster file of \(access.endpoint)"
+        let cluster = try ParsedFile(text: text, name: name).cluster
+        guard cluster.node(named: nodeName) == nil else { return }
+        let names = cluster.nodes.map(\.name).joined(separator: ", ")
+        throw .configuration("\(name): has no node '\(nodeName)': the nodes are \(names). Add it to the cluster file, and run decree apply")
     }
 }

@@ -8,7 +8,7 @@ import Synchronization
 
 package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
-    /// The node has answered, and this is what it has said.
+    /// True if the description is the node's error reply.
     let isAnswer: Bool
 
     package init(_ description: String, isAnswer: Bool = false) {
@@ -17,7 +17,7 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// How `decree status` and its relatives reach the nodes, and as whom.
+/// The endpoint and credentials with which the operator's commands connect.
 package struct NodeAccess: Hashable, Sendable {
     /// The client address of any node.
     package let endpoint: String
@@ -40,16 +40,16 @@ package struct NodeAccess: Hashable, Sendable {
     }
 }
 
-/// A connection to a node's client port, for one question at a time. The caller waits for the answer. Time and reply size are limited.
+/// A blocking connection to a node's client port, for one request at a time. Each request has a timeout and a limit on the reply's size.
 struct NodeClient: ~Copyable {
-    let address: Address
+    private let address: Address
     private let channel: any Channel
     private let inbox: Inbox
     private var reader = RESPReader()
-    /// Sent before the first question.
+    /// Sent before the first request.
     private var login: [String]?
 
-    private static let connectTime = TimeAmount.seconds(1)
+    private static let connectTimeout = TimeAmount.seconds(1)
 
     init(_ address: Address, _ access: NodeAccess) throws(QueryError) {
         let inbox = Inbox()
@@ -65,12 +65,12 @@ struct NodeClient: ~Copyable {
     }
 
     /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
-    mutating func ask(_ words: [String], timeoutSeconds: Int = 1) throws(QueryError) -> RESPValue {
-        if let words = login {
+    mutating func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> RESPValue {
+        if let arguments = login {
             login = nil
-            _ = try ask(words)
+            _ = try ask(arguments)
         }
-        channel.writeAndFlush(ByteBuffer(bytes: RESPValue.request(words)), promise: nil)
+        channel.writeAndFlush(ByteBuffer(bytes: RESPValue.request(arguments)), promise: nil)
         let reply = try reply(by: .now() + .seconds(timeoutSeconds))
         guard case .error(let text) = reply else { return reply }
         let hint = text.hasPrefix("NOAUTH") ? " Name a user with --user, and the password in DECREE_PASSWORD." : ""
@@ -105,11 +105,11 @@ struct NodeClient: ~Copyable {
         to address: Address, _ context: NIOSSLContext?, on group: any EventLoopGroup, handler: any ChannelHandler & Sendable
     ) -> ClientBootstrap {
         ClientBootstrap(group: group)
-            .connectTimeout(connectTime)
+            .connectTimeout(connectTimeout)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let context {
-                        let name = SocketAddress.isLiteral(address.host) ? nil : address.host
+                        let name = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil ? address.host : nil
                         try channel.pipeline.syncOperations.addHandler(try NIOSSLClientHandler(context: context, serverHostname: name))
                     }
                     try channel.pipeline.syncOperations.addHandler(handler)
@@ -150,11 +150,14 @@ struct NodeClient: ~Copyable {
     }
 }
 
-extension SocketAddress {
-    fileprivate static func isLiteral(_ host: String) -> Bool { (try? SocketAddress(ipAddress: host, port: 0)) != nil }
+extension Address {
+    /// A client address as a status reports it.
+    init(client: String) throws(QueryError) {
+        do { try self.init(text: client) } catch { throw QueryError("no address: \(client)") }
+    }
 }
 
-/// What has come from a node, for a thread that waits for it.
+/// Queues a connection's input for the thread that waits for it.
 private final class Inbox: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 

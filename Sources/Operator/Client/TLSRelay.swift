@@ -43,7 +43,7 @@ package final class TLSRelay {
 
     private static func socketPath(in directory: String) -> String { directory + "/relay" }
 
-    /// A connection through the relay could only end, without a reason.
+    /// Tests the connection first, since the relay could only close a client's connection without giving a reason.
     private static func testedContext(_ address: Address, _ access: NodeAccess) throws(ExitFailure) -> NIOSSLContext? {
         do throws(QueryError) {
             var client = try NodeClient(address, access)
@@ -55,7 +55,7 @@ package final class TLSRelay {
     }
 }
 
-/// Writes what one channel receives to another one. The load generator bounds what is under way.
+/// Copies one channel's input to another channel. The load generator bounds the data in flight.
 private final class Forwarder: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 

@@ -1,11 +1,11 @@
 import Foundation
 import Processes
 
-/// An event in a demo. All events come in one stream, so that one place handles them, in order.
+/// An event in a demo. All events share one stream, so one loop handles them in order.
 enum DemoEvent: Sendable {
     /// Ctrl-C, SIGTERM or SIGHUP.
     case interrupted
-    case ended(place: Int, processID: Int32, text: String)
+    case ended(index: Int, processID: Int32, text: String)
     case typed(String)
 }
 

@@ -18,15 +18,7 @@ struct DemoLayout {
         self.directory = directory
         let path = directory + "/cluster.yaml"
         let text = FileManager.default.fileExists(atPath: path) ? nil : Self.clusterText(port: port)
-        do {
-            if let text {
-                cluster = try ClusterFile.parse(text, file: path)
-            } else {
-                cluster = try ClusterFile.load(path: path)
-            }
-        } catch {
-            throw ExitFailure.configuration("\(error)")
-        }
+        cluster = if let text { try ParsedFile(text: text, name: path).cluster } else { try ClusterFile.cluster(at: path) }
         try checkPort(port, in: path)
         try checkPorts()
         guard let text else { return }
@@ -59,10 +51,10 @@ struct DemoLayout {
     }
 
     private static func clusterText(port: Int) -> String {
-        let nodes = (0..<3).map { place in
+        let nodes = (0..<3).map { index in
             let addresses =
-                "peer: 127.0.0.1:\(port + 100 + place), client: 127.0.0.1:\(port + place), http: 127.0.0.1:\(port + 200 + place)"
-            return "  dc\(place + 1): { datacenter: Datacenter\(place + 1), \(addresses) }\n"
+                "peer: 127.0.0.1:\(port + 100 + index), client: 127.0.0.1:\(port + index), http: 127.0.0.1:\(port + 200 + index)"
+            return "  dc\(index + 1): { datacenter: Datacenter\(index + 1), \(addresses) }\n"
         }
         return """
             cluster: demo

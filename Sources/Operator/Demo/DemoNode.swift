@@ -19,7 +19,7 @@ struct DemoNode {
         self.events = events
     }
 
-    var place: Int { Int(description.id.rawValue) - 1 }
+    var index: Int { Int(description.id.rawValue) - 1 }
     var processID: Int32? { process?.processIdentifier }
     var isRunning: Bool { process?.isRunning ?? false }
 
@@ -42,11 +42,11 @@ struct DemoNode {
         process.standardInput = input
         process.standardOutput = output
         process.standardError = output
-        let (events, place) = (events, place)
+        let (events, index) = (events, index)
         process.terminationHandler = { process in
             let code = process.terminationStatus
             let text = process.terminationReason == .exit ? "exit \(code)" : "exit \(128 + code), by signal \(code)"
-            events.yield(.ended(place: place, processID: process.processIdentifier, text: text))
+            events.yield(.ended(index: index, processID: process.processIdentifier, text: text))
         }
         do {
             try process.run()
@@ -60,7 +60,7 @@ struct DemoNode {
     func textForEnd(of ended: Int32, _ text: String) -> String {
         """
         \(description.datacenter) (\(description.name), pid \(ended)) is down: \(text). Its log: \(layout.log(of: description))
-          Start it again: type \(place + 1) and Enter. Or in another shell: \(commandLine)
+          Start it again: type \(index + 1) and Enter. Or in another shell: \(commandLine)
         """
     }
 }

@@ -7,16 +7,14 @@ import Sharding
 package struct CertificateFolder {
     private let path: String
     private let days: Int
-    private let say: (String) -> Void
 
     /// `days` is how long the nodes' certificates are valid.
-    package init(_ path: String, days: Int, say: @escaping (String) -> Void) {
+    package init(_ path: String, days: Int) {
         self.path = path
         self.days = days
-        self.say = say
     }
 
-    /// Makes the certificates of all nodes, or one for a client. An authority that is there already signs them.
+    /// Makes the certificates of all nodes, or one for a client. An existing authority signs them.
     package func fill(configurationPath: String, client: String?) throws(ExitFailure) {
         let cluster = try ClusterFile.cluster(at: configurationPath)
         if let client, cluster.node(named: client) != nil {
@@ -32,20 +30,20 @@ package struct CertificateFolder {
             let maker = try authority(cluster.name)
             if let client {
                 try write(try maker.make(name: client, hosts: [], days: days), client)
-                return say("\(path)/\(client).pem and .key: for a client, valid for \(days) days")
+                return printNow("\(path)/\(client).pem and .key: for a client, valid for \(days) days")
             }
             for node in cluster.nodes {
                 let hosts = Set(
                     [node.peer.host, node.client.host, node.http?.host, node.listen].compactMap { $0 } + ["localhost", "127.0.0.1"])
                 try write(try maker.make(name: node.name, hosts: hosts.subtracting(["0.0.0.0", "::"]).sorted(), days: days), node.name)
-                say("\(path)/\(node.name).pem and .key: for node \(node.name), valid for \(days) days")
+                printNow("\(path)/\(node.name).pem and .key: for node \(node.name), valid for \(days) days")
             }
         } catch let failure as ExitFailure {
             throw failure
         } catch {
             throw .inputOutput("the certificates can't be made: \(error)")
         }
-        say("give each node \(path)/authority.pem and its own two files, and keep authority.key where no node is")
+        printNow("give each node \(path)/authority.pem and its own two files, and keep authority.key where no node is")
     }
 
     private func authority(_ cluster: String) throws -> CertificateMaker {
@@ -53,7 +51,7 @@ package struct CertificateFolder {
         guard FileManager.default.fileExists(atPath: certificatePath) else {
             let maker = try CertificateMaker(cluster: cluster, now: Date())
             try write(try maker.authority(), "authority")
-            say("\(certificatePath) and .key: the authority of cluster \(cluster)")
+            printNow("\(certificatePath) and .key: the authority of cluster \(cluster)")
             return maker
         }
         guard let key = try? String(contentsOfFile: keyPath, encoding: .utf8) else {
@@ -63,7 +61,7 @@ package struct CertificateFolder {
             CertificateMaker.Pair(certificate: try String(contentsOfFile: certificatePath, encoding: .utf8), key: key), now: Date())
     }
 
-    /// The key is for its owner only. A file that is replaced is never half written.
+    /// Only the owner may read the key. Each file is replaced atomically.
     private func write(_ pair: CertificateMaker.Pair, _ name: String) throws {
         for (suffix, text, mode) in [("key", pair.key, 0o600), ("pem", pair.certificate, 0o644)] {
             let (path, draft) = ("\(self.path)/\(name).\(suffix)", "\(self.path)/.\(name).\(suffix).new")

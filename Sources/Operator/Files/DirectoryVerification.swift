@@ -5,7 +5,7 @@ import Paxos
 import Sharding
 import Storage
 
-/// `decree verify`: checks everything that can be checked in a node's files, or in those of one replica, while the node is down.
+/// `decree verify`: checks the files of a stopped node, or of one of its replicas.
 package struct DirectoryVerification {
     /// One line for each item that was checked.
     package let lines: [String]

@@ -1,23 +1,18 @@
 package import ClusterFile
 import Foundation
 package import Node
-import RESP
-import Sharding
 
-/// `decree replace`: gives a node that has lost its directory its place back, shard by shard, as soon as the leaders allow it.
+/// `decree replace`: makes a node that has lost its directory a member again, shard by shard, as soon as the leaders allow it.
 package struct Replacement {
     private let access: NodeAccess
     private let node: String
     private let waitSeconds: Int
-    private let say: (String) -> Void
-    private var said: [String: String] = [:]
+    private var progress: ProgressLines = ProgressLines(output: printNow)
 
-    /// `say` receives one line of progress at a time.
-    package init(access: NodeAccess, node: String, waitSeconds: Int, say: @escaping (String) -> Void) {
+    package init(access: NodeAccess, node: String, waitSeconds: Int) {
         self.access = access
         self.node = node
         self.waitSeconds = waitSeconds
-        self.say = say
     }
 
     /// Returns once the node's present incarnation votes in every shard.
@@ -25,7 +20,7 @@ package struct Replacement {
         var status = try ClusterStatus.gather(from: access).withMap
         try check(status)
         if shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
-            say("\(node) votes in every shard already: there is nothing to replace")
+            printNow("\(node) votes in every shard already: there is nothing to replace")
             return
         }
         let deadline = time(nil) + waitSeconds
@@ -38,7 +33,7 @@ package struct Replacement {
                         + "directory away, start the node, and run this again")
             }
             for (shard, step) in steps { perform(step, shard, status) }
-            if steps.allSatisfy({ $0.1 == .votes }) { return say("\(node) votes in every shard") }
+            if steps.allSatisfy({ $0.1 == .votes }) { return printNow("\(node) votes in every shard") }
             guard time(nil) < deadline else {
                 let open = steps.filter { $0.1 != .votes }.map(\.0).joined(separator: ", ")
                 throw .unavailable(
@@ -66,7 +61,7 @@ package struct Replacement {
 
     package enum Step: Hashable {
         case votes
-        /// This directory belonged to a voter, and has forgotten what it promised. It can't be given a place any more.
+        /// This directory belonged to a voter, and has lost its promises. It can't become a member again.
         case hasForgotten
         /// The leader has to be asked for the replacement.
         case ask(leader: String)
@@ -80,7 +75,7 @@ package struct Replacement {
 
     private func shards(of status: ClusterStatus) -> [String] {
         let shards = status.nodes.first { $0.name == node }?.status?.shards.filter(\.hasReplica).map(\.name) ?? []
-        return shards.filter { status.hasPlace(node, $0) }
+        return shards.filter { status.isMember(node, $0) }
     }
 
     private func step(_ shard: String, in status: ClusterStatus) -> Step { Self.step(of: node, shard, in: status) }
@@ -99,27 +94,19 @@ package struct Replacement {
 
     private mutating func perform(_ step: Step, _ shard: String, _ status: ClusterStatus) {
         switch step {
-        case .votes: tell(shard, "\(node) votes")
+        case .votes: progress.report("\(node) votes", of: shard)
         case .hasForgotten: break
-        case .comesIntoForce: tell(shard, "\(node) gets its vote")
-        case .noLeader: tell(shard, "has no leader at the moment")
-        case .catchesUp(let applied, let chosen): tell(shard, "\(node) is a learner, catching up: \(applied) of \(chosen) slots")
+        case .comesIntoForce: progress.report("\(node) gets its vote", of: shard)
+        case .noLeader: progress.report("has no leader at the moment", of: shard)
+        case .catchesUp(let applied, let chosen):
+            progress.report("\(node) is a learner, catching up: \(applied) of \(chosen) slots", of: shard)
         case .ask(let leader):
             do throws(QueryError) {
-                guard let answer = status.nodes.first(where: { $0.name == leader }), let address = try? Address(text: answer.client) else {
-                    return
-                }
-                var client = try NodeClient(address, access)
-                _ = try client.ask(["DECREE", "REPLACE", shard, node], timeoutSeconds: 2)
-                tell(shard, "\(leader) gives \(node) its place back")
+                _ = try status.ask(leader, ["REPLACE", shard, node], access, seconds: 2)
+                progress.report("\(leader) gives \(node) its place back", of: shard)
             } catch {
-                tell(shard, "\(leader): \(error)")
+                progress.report("\(leader): \(error)", of: shard)
             }
         }
-    }
-
-    private mutating func tell(_ shard: String, _ line: String) {
-        guard said.updateValue(line, forKey: shard) != line else { return }
-        say("\(shard): \(line)")
     }
 }

@@ -1,9 +1,9 @@
 import Glibc
 
-/// Protects a server from what the machine around its process may do to it.
-package enum Surroundings {
-    /// Has to run before anything else is opened. Whoever starts a program may have closed its standard streams. The next file would then
-    /// be taken for one of them, and lines of the log would be written into it.
+/// Guards a server against the state that its process inherits.
+package enum ProcessSetup {
+    /// Has to run before anything else is opened. The parent process may have closed the standard streams. The next file would then get one of their
+    /// descriptors, and log lines would be written into it.
     package static func openStandardStreams() {
         while true {
             let descriptor = open("/dev/null", O_RDWR)
