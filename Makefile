@@ -4,7 +4,13 @@ SWIFT ?= swift
 # An import that Package.swift does not declare is an error: the layers stay as they are drawn.
 LAYERS = --explicit-target-dependency-import-check error
 # With Swift's runtime inside: calls of it go straight there, which saves 7 % of a read's CPU, and a program runs where no Swift is installed.
-RELEASE = -c release --static-swift-stdlib
+RELEASE = -c release --static-swift-stdlib -debug-info-format $(DEBUG_INFO)
+# `dwarf` gives debuggers and profilers files and lines, and makes the program much larger. Functions have their names either way.
+DEBUG_INFO ?= none
+# The first demo is not optimized, which would take most of the build's time. The release configuration compiles a module in one process.
+UNOPTIMIZED = -c release -Xswiftc -Onone -Xcc -O0 -debug-info-format none --scratch-path .build/demo
+# For programs. Debug builds keep the plain compiler, so that they share their objects with a `swift test` that is run by hand.
+BUILD = CLANG="$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" CC="$(CURDIR)/scripts/clang-with-pch" $(SWIFT) build $(LAYERS)
 DEMO ?=
 # For `make install` and `make uninstall`.
 PREFIX ?= /usr/local
@@ -32,8 +38,8 @@ FORMATTED = Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Coun
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: dependencies ## build the decree program into .build/release/decree
-	$(SWIFT) build $(RELEASE) --product decree $(LAYERS)
+build: dependencies ## build the decree program into .build/release/decree (options: DEBUG_INFO=dwarf)
+	$(BUILD) $(RELEASE) --product decree
 
 install: ## install the program with its manual, completions and service (options: PREFIX=/usr/local DESTDIR=/)
 	@[ -x .build/release/decree ] || $(MAKE) build
@@ -48,8 +54,16 @@ package: build ## make a Debian package and a tarball, in .build/packages
 test-package: ## install, run, upgrade and remove the Debian package in a fresh Debian (as root, with debootstrap)
 	@scripts/test-package
 
-demo: build ## run three nodes on this machine until Ctrl-C (options: DEMO="--port 8001 --data DIR")
-	@.build/release/decree demo $(DEMO)
+demo: dependencies ## run three nodes on this machine until Ctrl-C (options: DEMO="--port 8001 --data DIR")
+ifeq ($(wildcard .build/release/decree),)
+	$(BUILD) $(UNOPTIMIZED) --product decree
+	@ln -sf demo/release/decree .build/decree
+	@echo "This program is not optimized. After 'make build', the demo runs at full speed."
+else
+	$(BUILD) $(RELEASE) --product decree
+	@ln -sf release/decree .build/decree
+endif
+	@.build/decree demo $(DEMO)
 
 test: dependencies ## build everything and run all tests
 	$(SWIFT) test $(LAYERS) --skip ClusterTests --skip $(SOCKETS)
@@ -69,14 +83,14 @@ second-opinion: dependencies ## send random commands to real nodes and to Redis,
 	DECREE_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --filter ClusterTests.secondOpinion
 
 simulate: dependencies ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
-	$(SWIFT) build $(RELEASE) --product decree-simulate $(LAYERS)
+	$(BUILD) $(RELEASE) --product decree-simulate
 	.build/release/decree-simulate --minutes $(MINUTES)
 
 fuzz: dependencies ## feed the parsers random and changed input from fresh seeds (options: MINUTES=60)
 	DECREE_FUZZ_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --no-parallel --filter FuzzTests
 
 explore: dependencies ## try everything that can happen to small groups, in every order (options: SCENARIOS="lease handover")
-	$(SWIFT) build $(RELEASE) --product decree-explore $(LAYERS)
+	$(BUILD) $(RELEASE) --product decree-explore
 	.build/release/decree-explore $(SCENARIOS)
 
 mutants: dependencies ## plant known bugs in a copy, and see that each is found (options: ONLY=name)
