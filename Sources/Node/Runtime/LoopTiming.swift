@@ -9,7 +9,7 @@ final class LoopTiming: TimingPort {
     private let alarm: LoopAlarm
     private var alarmNumber = 0
     private var generator = SplitMix64(seed: .random(in: .min ... .max))
-    private var isTurnRequested = false
+    private var isIterationRequested = false
     /// The owner's callbacks for the end of an event loop iteration, and for its deadline. They are set before any work arrives.
     var endIteration: (() -> Void)?
     var woke: (() -> Void)?
@@ -28,10 +28,10 @@ final class LoopTiming: TimingPort {
     func random() -> UInt64 { generator.next() }
 
     func requestIteration() {
-        guard !isTurnRequested else { return }
-        isTurnRequested = true
+        guard !isIterationRequested else { return }
+        isIterationRequested = true
         eventLoop.execute { [self] in
-            isTurnRequested = false
+            isIterationRequested = false
             endIteration?()
         }
     }

@@ -1,7 +1,7 @@
 import Paxos
 import Replica
 
-/// Sends and receives the heartbeats that stand for all quiescent groups of a node. Confined to the transport's event loop.
+/// Sends and receives the heartbeats that cover all quiescent groups of a node. Confined to the transport's event loop.
 final class NodeHeartbeats {
     private let leases: SharedLeases
     private let timing: LoopTiming

@@ -75,7 +75,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var waitingFor: [String]
         package var holdsLease: Bool
         package var isHandingOver: Bool
-        /// Whether the node's heartbeats stand for those of this group; nil from release 0.1.0, and without a replica.
+        /// Whether the node's heartbeats replace those of this group; nil from release 0.1.0, and without a replica.
         package var isQuiescent: Bool?
         /// The greatest age that this table may have; nil if nothing bounds it.
         package var stalenessMilliseconds: Double?
@@ -85,7 +85,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var isConfigurationPending: Bool?
         /// The log holds no slots up to here, or soon will not.
         package var compactedUpTo: UInt64?
-        /// False if this node's disk has less room than its reserve.
+        /// False if this node's disk has less free space than its reserve.
         package var hasRoom: Bool?
         /// Set while this replica waits for a peer's snapshot, or receives it.
         package var fetching: Fetching?
@@ -99,7 +99,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var alpha: Int?
         /// The nodes on which the cluster file places replicas. Nil from releases that have one on each node.
         package var nodes: [String]?
-        /// How much room the replica's files take, as of the last look.
+        /// The size of the replica's files, as of the last scan.
         package var fileBytes: UInt64?
         /// True if the group does without this replica, so that its files can go.
         package var isDispensable: Bool?
