@@ -1,5 +1,5 @@
-/// Ends the process when a property that safety rests on does not hold, in release builds too. Going on would risk a wrong answer. Recovery
-/// from what is on disk does not.
+/// Ends the process when a property that safety rests on does not hold, in release builds too. Continuing would risk a wrong answer,
+/// and recovery from disk does not.
 @inline(__always)
 package func invariant(
     _ holds: @autoclosure () -> Bool, _ property: @autoclosure () -> String, file: StaticString = #fileID, line: UInt = #line
@@ -8,6 +8,6 @@ package func invariant(
 }
 
 @inline(never)
-private func violated(_ property: String, file: StaticString, line: UInt) -> Never {
+func violated(_ property: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
     fatalError("invariant violated: \(property)", file: file, line: line)
 }

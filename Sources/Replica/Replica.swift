@@ -309,10 +309,10 @@ final class Replica {
         if !isCommitting { proposeGathered() }
         if timing.now >= status.deadline {
             watchClocks()
-            step(.ticked(random: timing.random(), mayStand: mayStand))
+            step(.ticked(random: timing.random(), mayCampaign: mayStand))
         }
         while let next = reads.nextReady(handedUpTo: handedUpTo, leads: status.leads) { act(on: next) }
-        if feed.isDue(at: timing.now) || status.keepsFromTable { feedTable() }
+        if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
         handOverReads()
         if !isCommitting, let write = gathered {
             gathered = nil
@@ -411,7 +411,7 @@ final class Replica {
     /// or holds up what is to be applied or written next.
     var awaited: AwaitedCompletions {
         guard status.leads != nil else {
-            return AwaitedCompletions(commits: true, applied: !status.isRolledForward || status.keepsFromTable)
+            return AwaitedCompletions(commits: true, applied: !status.isRolledForward || status.hasApplyBacklog)
         }
         let isNext = gathered != nil || proposals.hasWork
         return AwaitedCompletions(

@@ -70,12 +70,12 @@ extension Message {
         let entries = (1...3).map { entry(old, "\($0)") }
         fixture.handle(
             .accept(Accept(ballot: old, ballotFirst: Slot(1), chosenUpTo: Slot(3), first: Slot(1), entries: entries)), from: n2, at: n1)
-        #expect(!fixture[n1].keepsFromTable)
+        #expect(!fixture[n1].hasApplyBacklog)
         try fixture.sync(n1)
-        #expect(fixture[n1].keepsFromTable)
+        #expect(fixture[n1].hasApplyBacklog)
         let next = fixture.step(n1, .applied(upTo: Slot(2)))
         #expect(next.apply.map(\.slot) == [Slot(3)])
-        #expect(!fixture[n1].keepsFromTable)
+        #expect(!fixture[n1].hasApplyBacklog)
     }
 
     /// Otherwise the follower would wait for the leader to send the entry again. The leader's waits grow, and it can't know that the

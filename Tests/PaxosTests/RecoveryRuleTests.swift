@@ -58,7 +58,7 @@ private let n3 = NodeID(rawValue: 3)
         try fixture.settle()
         var group = fixture[n2]
         let due = max(group.deadline, fixture.now + group.settings.electionTimeout * 2)
-        #expect(!group.step(.ticked(random: 0, mayStand: false), at: due).status.isCandidate)
+        #expect(!group.step(.ticked(random: 0, mayCampaign: false), at: due).status.isCandidate)
         #expect(!group.step(.ticked(random: 0), at: due).status.isCandidate)
         #expect(group.deadline > due)
         #expect(group.step(.ticked(random: 0), at: group.deadline).status.isCandidate)
@@ -70,8 +70,8 @@ private let n3 = NodeID(rawValue: 3)
         try fixture.settle()
         var (one, other) = (fixture[n2], fixture[n2])
         let late = fixture.now + .milliseconds(5000)
-        _ = one.step(.ticked(random: 0, mayStand: false), at: late)
-        _ = other.step(.ticked(random: 48, mayStand: false), at: late)
+        _ = one.step(.ticked(random: 0, mayCampaign: false), at: late)
+        _ = other.step(.ticked(random: 48, mayCampaign: false), at: late)
         let stand = [
             one.step(.ticked(random: 0), at: late + .milliseconds(400)), other.step(.ticked(random: 0), at: late + .milliseconds(400)),
         ]

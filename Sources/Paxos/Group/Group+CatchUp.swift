@@ -1,76 +1,6 @@
-/// A fetch of chosen entries, from one peer at a time.
-struct Fetching: Hashable, Sendable {
-    var peer: NodeID
-    var through: Slot
-    var sentAt: Instant
-    /// When the request was sent, or the last run of its answer arrived.
-    var heardAt: Instant
-    var timeout: RetryTimeout
-    /// When the first run of the answer arrived.
-    var answeredAt: Instant?
-    /// How many runs one request asks for: enough to fill the link while a request and the beginning of its answer travel.
-    var runs = 1
-    /// A run arrived before the one that it follows, and was dropped.
-    var hasGap = false
-    /// A run was dropped, because the table lags too far behind.
-    var waitsForTable = false
-
-    var deadline: Instant { heardAt + timeout.span }
-
-    mutating func answered(at now: Instant) {
-        timeout.answered(after: now - heardAt)
-        heardAt = now
-        answeredAt = answeredAt ?? now
-    }
-
-    /// Doubles the runs of the next request if most of the time went by before the answer began.
-    mutating func widen(runsMax: Int, at now: Instant) {
-        guard let answeredAt, now - answeredAt < answeredAt - sentAt else { return }
-        runs = min(runs * 2, runsMax)
-    }
-}
-
+/// Fetches chosen entries from peers, and serves their fetches.
 extension Group {
-    /// Fetches announced slots that the leader will not send by itself. These are slots below the ballot's first, and slots that an earlier
-    /// heartbeat announced and that still have not arrived.
-    mutating func fetchWhatIsMissing(_ announced: Slot, from leader: NodeID, _ now: Instant, _ output: inout Output) {
-        let before = acceptance.announced
-        acceptance.announced = max(acceptance.announced, announced)
-        guard chosenUpTo < announced else { return }
-        if chosenUpTo.next < acceptance.first || acceptance.upTo < before { fetch(through: announced, from: leader, now, &output) }
-    }
-
-    mutating func fetch(through: Slot, from peer: NodeID, _ now: Instant, _ output: inout Output) {
-        guard awaited == nil else { return }
-        if let current = fetching {
-            fetching?.through = max(through, current.through)
-            // The peer that was asked may be gone, or lack the slots itself. The one that has announced them has them.
-            let waitMax = current.timeout.measured ?? settings.fetchTimeout
-            guard current.peer != peer, !current.waitsForTable, now - current.heardAt >= waitMax else { return }
-            fetching?.peer = peer
-            fetching?.runs = 1
-            return sendFetch(now, &output)
-        }
-        fetching = Fetching(
-            peer: peer, through: through, sentAt: now, heardAt: now,
-            timeout: RetryTimeout(least: settings.fetchTimeout, most: settings.transferTimeout))
-        sendFetch(now, &output)
-    }
-
-    private mutating func sendFetch(_ now: Instant, _ output: inout Output) {
-        guard let current = fetching else { return }
-        fetching?.sentAt = now
-        fetching?.heardAt = now
-        fetching?.answeredAt = nil
-        fetching?.hasGap = false
-        fetching?.waitsForTable = false
-        send(.fetch(Fetch(from: chosenUpTo.next, through: current.through, runs: UInt16(current.runs))), to: current.peer, &output)
-    }
-
-    /// How many runs one fetch may ask for. Each run is one message.
-    private var fetchRunsMax: Int { min(max(1, settings.flightBytesMax / settings.messageBytesMax), 64) }
-
-    /// Whether the log may take in more entries. It may not while the table is too far behind.
+    /// Whether the log may take more entries. It may not while the table is too far behind.
     var tableHasRoom: Bool {
         let count = unappliedCount
         return count == 0 || count <= settings.applyingEntriesMax * 4 && log.byteCount <= 2 * settings.heldBytesMax
@@ -79,28 +9,92 @@ extension Group {
     /// How many chosen slots wait in memory to be applied. Slots that only a snapshot can bring do not count.
     var unappliedCount: Int { max(appliedUpTo, log.start.previous).distance(to: chosenUpTo) }
 
-    mutating func fetchOnceTableHasRoom(_ now: Instant, _ output: inout Output) {
-        if fetching?.waitsForTable ?? false, tableHasRoom { sendFetch(now, &output) }
+    // MARK: Fetching
+
+    /// Fetches announced slots that the leader will not send by itself: slots below the ballot's first, and slots that an earlier heartbeat
+    /// announced and that still have not arrived.
+    mutating func fetchMissing(announced: Slot, from leader: NodeID, _ now: Instant, _ output: inout Output) {
+        let isMissing = chosenUpTo.next < acceptor.first || acceptor.upTo < acceptor.announced
+        acceptor.note(announced: announced)
+        if isMissing, chosenUpTo < announced { fetch(through: announced, from: leader, now, &output) }
     }
 
-    /// Asks the next peer if the current one does not answer in time.
+    mutating func fetchIfBehind(_ announced: Slot, from peer: NodeID, _ now: Instant, _ output: inout Output) {
+        if leadership == nil, chosenUpTo < announced { fetch(through: announced, from: peer, now, &output) }
+    }
+
+    mutating func fetch(through: Slot, from peer: NodeID, _ now: Instant, _ output: inout Output) {
+        if catchUp.need(through: through, from: peer, settings, at: now) { sendFetch(now, &output) }
+    }
+
     mutating func tickFetch(_ now: Instant, _ output: inout Output) {
-        guard let current = fetching, now >= current.deadline else { return }
-        let others = otherLives.map(\.node)
-        guard chosenUpTo < current.through, !others.isEmpty else {
-            fetching = nil
+        guard now >= catchUp.fetchDeadline else { return }
+        if catchUp.timedOut(chosenUpTo: chosenUpTo, peers: otherLives.map(\.node), settings) { sendFetch(now, &output) }
+    }
+
+    mutating func sendFetch(_ now: Instant, _ output: inout Output) {
+        if let request = catchUp.nextRequest(from: chosenUpTo.next, at: now) { send(.fetch(request.message), to: request.peer, &output) }
+    }
+
+    mutating func handle(_ message: ChosenEntries, from node: NodeID, _ now: Instant, _ output: inout Output) {
+        // A short last run may overtake longer ones. It is requested again once they have arrived.
+        guard message.first <= chosenUpTo.next else { return catchUp.droppedOutOfOrder(from: node) }
+        guard leadership == nil else { return }
+        if message.entries.isEmpty, message.compactedUpTo >= chosenUpTo.next {
+            // A late answer to a finished fetch must not cause a snapshot.
+            if catchUp.isFetching || candidacy != nil { switchToSnapshot(atLeast: message.compactedUpTo, from: node, now) }
             return
         }
-        fetching?.peer = others.first { $0 > current.peer } ?? others[0]
-        fetching?.runs = 1
-        if !current.waitsForTable { fetching?.timeout.expired(settings.fetchTimeout) }
-        sendFetch(now, &output)
+        guard tableHasRoom else { return catchUp.droppedForTable() }
+        let rows = message.entries.enumerated().map { SlottedEntry(slot: message.first.advanced(by: $0), entry: $1) }
+        let stored = rows.filter { $0.slot > chosenUpTo }
+        guard let first = stored.first?.slot, let last = stored.last?.slot else { return }
+        for row in stored { log.store(row.entry, at: row.slot) }
+        choose(upTo: last, now)
+        // One transaction holds the entries and the chosen index, so the ledger stores fetched entries as chosen.
+        write(entries: stored, now, &output)
+        durability.hold(.store(from: first, upTo: last))
+        acceptChosenSlots(now, &output)
+        extendCandidacy(withProgress: true, now)
+        if catchUp.received(from: node, isFollowed: message.isFollowed, chosenUpTo: chosenUpTo, settings, at: now) {
+            sendFetch(now, &output)
+        }
+        leadIfPromised(now, &output)
     }
 
-    /// Serves everything up to the chosen index. It comes from memory, or from the ledger as far as it is durable there.
-    mutating func handle(_ message: Fetch, from node: NodeID, _ output: inout Output) {
+    /// Extends the acceptance over slots that are known to be chosen. They count as acknowledged, and buffered runs may follow them.
+    mutating func acceptChosenSlots(_ now: Instant, _ output: inout Output) {
+        if acceptor.upTo < chosenUpTo {
+            acceptor.skip(to: chosenUpTo, in: log)
+            if acceptor.ballot == promised, acceptor.ballot > .zero {
+                var accepted: [SlottedEntry] = []
+                acceptor.acceptEarly(into: &log, &accepted)
+                writeAcceptance(of: accepted, now, &output)
+            }
+        }
+        learn(chosenUpTo: acceptor.announced, now)
+    }
+
+    /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, and lacks the slots
+    /// that name the sender. It fetches them, and counts no vote of the sender until then (docs/protocol.md, "Members that were away").
+    mutating func receive(fromNewMember envelope: Envelope, _ now: Instant, _ output: inout Output) {
+        let sender = envelope.from.node
+        switch envelope.message {
+        case .introduction(let message): handle(message, in: envelope, now, &output)
+        case .chosenEntries(let message): handle(message, from: sender, now, &output)
+        case .heartbeat(let message): fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
+        case .accept(let message): fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
+        case .preVote(let message): fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
+        case .preVoteReply, .prepare, .promise, .rejection, .accepted, .heartbeatReply, .fetch, .handover: break
+        }
+    }
+
+    // MARK: Serving
+
+    /// Serves slots up to the chosen index from memory, or from the ledger as far as they are durable there.
+    func handle(_ message: Fetch, from node: NodeID, _ output: inout Output) {
         guard message.from <= message.through, message.from > .none else { return }
-        let runs = min(Int(message.runs), fetchRunsMax)
+        let runs = min(Int(message.runs), settings.fetchRunsMax)
         if message.from >= log.start {
             answerFromMemory(node, from: message.from, through: min(message.through, chosenUpTo), runs: runs, &output)
         } else {
@@ -123,7 +117,7 @@ extension Group {
         }
     }
 
-    mutating func answerFetch(_ request: LogRequest, with rows: LogRows, _ output: inout Output) {
+    func answerFetch(_ request: LogRequest, with rows: LogRows, _ output: inout Output) {
         var entries: [Entry] = []
         for row in rows.entries where row.slot == request.from.advanced(by: entries.count) && row.slot <= request.through {
             entries.append(row.entry)
@@ -143,67 +137,5 @@ extension Group {
         let message = ChosenEntries(
             first: first, entries: entries, chosenUpTo: chosenUpTo, compactedUpTo: compactedUpTo, isFollowed: isFollowed)
         send(.chosenEntries(message), to: node, &output)
-    }
-
-    mutating func handle(_ message: ChosenEntries, from node: NodeID, _ now: Instant, _ output: inout Output) {
-        guard message.first <= chosenUpTo.next, leadership == nil else {
-            // A short last run has overtaken longer ones. It is asked for again once they are here.
-            if fetching?.peer == node, message.first > chosenUpTo.next { fetching?.hasGap = true }
-            return
-        }
-        if message.entries.isEmpty, message.compactedUpTo >= chosenUpTo.next {
-            // A late answer to a fetch that is over must not cause a snapshot.
-            guard fetching != nil || candidacy != nil else { return }
-            return awaitSnapshot(atLeast: message.compactedUpTo, askingFirst: node, now, &output)
-        }
-        guard tableHasRoom else {
-            fetching?.waitsForTable = true
-            fetching?.runs = 1
-            return
-        }
-        var stored: [SlottedEntry] = []
-        for (offset, entry) in message.entries.enumerated() {
-            let slot = message.first.advanced(by: offset)
-            guard slot > chosenUpTo else { continue }
-            log.store(entry, at: slot)
-            stored.append(SlottedEntry(slot: slot, entry: entry))
-        }
-        guard let first = stored.first?.slot, let last = stored.last?.slot else { return }
-        unsyncedFetch = unsyncedFetch ?? first
-        choose(upTo: last, now, &output)
-        // One transaction holds the entries and the chosen index, so the ledger stores fetched entries as chosen.
-        let number = write(entries: stored, now, &output)
-        pendingClaims.hold(.store(from: first, upTo: last), until: number)
-        joinAcceptance(now, &output)
-        candidacyGoesOn(withProgress: true, now)
-        continueFetch(from: node, isFollowed: message.isFollowed, now, &output)
-        leadIfPromised(now, &output)
-    }
-
-    /// Extends the acceptance over slots that are known to be chosen. They count as acknowledged, and early runs may follow on them.
-    mutating func joinAcceptance(_ now: Instant, _ output: inout Output) {
-        guard acceptance.upTo < chosenUpTo else { return learn(chosenUpTo: acceptance.announced, now, &output) }
-        acceptance.upTo = chosenUpTo
-        while let entry = log[acceptance.upTo.next], entry.ballot == acceptance.ballot { acceptance.upTo = acceptance.upTo.next }
-        if acceptance.ballot == promised, acceptance.ballot > .zero {
-            var accepted: [SlottedEntry] = []
-            acceptEarly(&accepted)
-            holdAcceptance(of: accepted, now, &output)
-        }
-        learn(chosenUpTo: acceptance.announced, now, &output)
-    }
-
-    private mutating func continueFetch(from node: NodeID, isFollowed: Bool, _ now: Instant, _ output: inout Output) {
-        guard let current = fetching else { return }
-        guard chosenUpTo < current.through else {
-            fetching = nil
-            return
-        }
-        fetching?.peer = node
-        fetching?.answered(at: now)
-        guard !isFollowed || current.hasGap else { return }
-        let runsMax = fetchRunsMax
-        fetching?.widen(runsMax: runsMax, at: now)
-        sendFetch(now, &output)
     }
 }

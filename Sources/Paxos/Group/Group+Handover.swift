@@ -1,93 +1,113 @@
 /// Moves leadership without an outage. The leader takes no new commands, and waits until everything is chosen and the target has
 /// acknowledged it. Then it gives up its lease, and asks the target to become a candidate (Ongaro's thesis, §3.10).
 extension Group {
+    /// Leadership moves to a follower with more reach, else to the preferred leader, else away from a full disk.
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
-        if let transfer = current.transfer {
-            if now >= transfer.deadline {
-                leadership?.transfer = nil
-                leadership?.transferNotBefore = now + settings.handoverSteadiness * 5
-            } else {
-                completeTransfer(to: transfer.target, now, &output)
-            }
-        } else if giveWay(now, &output) {
+        if let handover = current.handover {
+            guard now >= handover.deadline else { return completeHandover(to: handover.target, now, &output) }
+            leadership?.cancelHandover(retryAt: now + settings.handoverSteadiness * 5)
             return
-        } else if let preferredLeader, preferredLeader != identity.node, now >= current.transferNotBefore, current.isReady,
-            let peer = current.progress.first(where: { $0.node == preferredLeader }), canLead(peer), peer.hasRoom,
-            keepsUp(peer, now), reachesEnough(peer)
-        {
-            begin(transferTo: preferredLeader, now, &output)
-        } else if !hasRoom, now >= current.transferNotBefore, current.isReady, let target = peerWithRoom(now) {
-            begin(transferTo: target, now, &output)
+        }
+        guard now >= current.handoverNotBefore else { return }
+        if handOverForReach(now, &output) { return }
+        guard current.isReady else { return }
+        if let preferredLeader, let preferred = current.follower(at: preferredLeader), isFit(preferred, now), reachesEnough(preferred) {
+            beginHandover(to: preferredLeader, now, &output)
+        } else if !hasRoom, let target = current.followers.first(where: { isFit($0, now) }) {
+            beginHandover(to: target.node, now, &output)
         }
     }
 
-    mutating func handOverToMostCurrent(_ now: Instant, _ output: inout Output) {
-        guard let current = leadership, current.transfer == nil, let target = mostCurrentPeer(now) else { return }
-        begin(transferTo: target, now, &output)
+    mutating func handOverToBestSuccessor(_ now: Instant, _ output: inout Output) {
+        if leadership?.handover == nil, let target = bestSuccessor(now) { beginHandover(to: target, now, &output) }
     }
 
-    mutating func begin(transferTo target: NodeID, _ now: Instant, _ output: inout Output) {
-        leadership?.transfer = Leadership.Transfer(target: target, deadline: now + settings.handoverTimeout)
+    mutating func beginHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
+        leadership?.beginHandover(to: target, deadline: now + settings.handoverTimeout)
         output.notices.append(.handsOver(to: target))
-        completeTransfer(to: target, now, &output)
+        completeHandover(to: target, now, &output)
     }
 
-    mutating func completeTransfer(to target: NodeID, _ now: Instant, _ output: inout Output) {
-        guard let current = leadership, let index = current.index(of: target), chosenUpTo == current.last,
-            appliedUpTo == current.last, current.progress[index].acknowledged == current.last
+    private mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
+        guard let last = leadership?.last, chosenUpTo == last, appliedUpTo == last, leadership?.follower(at: target)?.acknowledged == last
         else { return }
         release(to: target, now, &output)
     }
 
-    /// Hands over without waiting for acknowledgements, because the disk or the table of this leader stalls. The most current peer recovers the rest.
-    mutating func giveUp(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
-        if let target = mostCurrentPeer(now) { release(to: target, now, &output) }
+    /// Hands over without waiting for acknowledgements, because this leader's disk or table stalls. The successor recovers the open slots.
+    mutating func resign(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
+        if let target = bestSuccessor(now) { release(to: target, now, &output) }
         stepDown(reason, now, &output)
     }
 
     /// Gives up the lease first. From here on, this replica neither reads nor proposes under its ballot. So the replicas that granted the
     /// lease may promise the target's ballot.
-    mutating func release(to target: NodeID, _ now: Instant, _ output: inout Output) {
+    private mutating func release(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let ballot = leadership?.ballot else { return }
-        leadership = nil
-        leaderContact = LeaderContact(at: now)
+        stepDown(.handedOver(to: target), now, &output)
         send(.handover(Handover(ballot: ballot)), to: target, &output)
-        output.notices.append(.steppedDown(ballot, .handedOver(to: target)))
     }
 
-    /// The best voter to hand over to, among those that replied within an election timeout. A table that can answer counts most, then
-    /// streams, then room on the disk.
-    private func mostCurrentPeer(_ now: Instant) -> NodeID? {
-        leadership?.progress
-            .filter { peer in canLead(peer) && peer.repliedAt.map { now - $0 <= settings.electionTimeout } ?? false }
-            .max { rank($0) < rank($1) }?.node
+    // MARK: Successors
+
+    func isVoter(_ follower: Follower) -> Bool { chosen.newest?.isVoter(follower.life) ?? false }
+    func canLead(_ follower: Follower) -> Bool { isVoter(follower) && !follower.life.incarnation.isWitness }
+    private func isFit(_ follower: Follower, _ now: Instant) -> Bool {
+        canLead(follower) && follower.hasRoom && follower.keepsUp(at: now, settings)
     }
 
-    private func rank(_ peer: Leadership.Progress) -> (fitness: Int, acknowledged: Slot, order: Int) {
-        let canAnswer = peer.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
-        return ((canAnswer ? 4 : 0) + (reachesEnough(peer) ? 2 : 0) + (peer.hasRoom ? 1 : 0), peer.acknowledged, -Int(peer.node.rawValue))
+    private func isLiveSuccessor(_ follower: Follower, _ now: Instant) -> Bool {
+        canLead(follower) && follower.hasReplied(within: settings.electionTimeout, at: now)
     }
 
-    func isVoter(_ peer: Leadership.Progress) -> Bool { configurations.newest?.isVoter(peer.life) ?? false }
-
-    /// Whether a peer is fit to lead or to vote. It must have kept up for a while, and have replied just now.
-    func keepsUp(_ peer: Leadership.Progress, _ now: Instant) -> Bool {
-        guard let currentSince = peer.currentSince, let repliedAt = peer.repliedAt else { return false }
-        return now - currentSince >= settings.handoverSteadiness && now - repliedAt <= settings.heartbeatInterval * 4
+    private func bestSuccessor(_ now: Instant) -> NodeID? {
+        leadership?.followers.filter { isLiveSuccessor($0, now) }.max { rank($0) < rank($1) }?.node
     }
 
-    /// Notes whether a peer keeps up. Its replies must find applied what this replica had applied half a `handoverSteadiness` before. A peer whose
-    /// ledger or table stands still does not keep up, however few entries it lacks. Otherwise leadership could go to a replica that can't answer.
-    mutating func noteCurrency(_ index: Int, _ now: Instant) {
-        guard var peer = leadership?.progress[index] else { return }
-        if peer.appliedUpTo.distance(to: appliedUpTo) > settings.alpha {
-            peer.currentSince = nil
-        } else if now - peer.markedAt >= settings.handoverSteadiness / 2 {
-            peer.currentSince = peer.appliedUpTo >= peer.mark ? peer.currentSince ?? now : nil
-            peer.mark = appliedUpTo
-            peer.markedAt = now
+    /// A table that can answer counts most, then reach, then free disk space.
+    private func rank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
+        let canAnswer = follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
+        let fitness = (canAnswer ? 4 : 0) + (reachesEnough(follower) ? 2 : 0) + (follower.hasRoom ? 1 : 0)
+        return (fitness, follower.acknowledged, -Int(follower.node.rawValue))
+    }
+
+    // MARK: Reach
+
+    /// How many voters this replica has streams with in both directions, itself included. 0 before the bootstrap. Forwarded commands and large
+    /// messages need streams, while heartbeats may still pass as datagrams (docs/protocol.md, "Reach").
+    var reach: Int { chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || streams.contains($0.node)) } ?? 0 }
+
+    /// A successor with less reach would hand leadership back.
+    private func reachesEnough(_ follower: Follower) -> Bool { follower.reach == 0 || follower.reach >= reach }
+
+    /// Returns true if a handover has begun. The follower must have reached more voters for a while, because one end of a restored stream
+    /// notices it before the other.
+    private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
+        let better = leadership?.followers.filter { follower in
+            isLiveSuccessor(follower, now) && follower.hasRoom
+                && follower.reachesMoreSince.map { now - $0 >= settings.reachSteadiness } ?? false
         }
-        leadership?.progress[index] = peer
+        guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
+        // The open slots may need streams to a quorum. Without those, the leader does not wait, and its successor recovers the slots.
+        let isCutOff = !isQuorum(with: otherLives.filter { streams.contains($0.node) })
+        guard isCutOff || isReadable && target.keepsUp(at: now, settings) else { return false }
+        output.notices.append(.reachesMore(target.node, target.reach, than: reach))
+        if isCutOff { release(to: target.node, now, &output) } else { beginHandover(to: target.node, now, &output) }
+        return true
+    }
+
+    // MARK: Full disks
+
+    /// Whether this leader has to refuse commands that need disk space: no quorum has any, or it has none itself and can't hand over. The
+    /// reserve suffices for the entries that are already open.
+    package var refusesWrites: Bool {
+        guard let leadership else { return false }
+        let hasQuorum = chosen.open.allSatisfy { open in
+            let own = hasRoom && open.configuration.isVoter(identity.life) ? 1 : 0
+            return own + leadership.followers.count { $0.hasRoom && open.configuration.isVoter($0.life) } >= open.configuration.quorum
+        }
+        guard hasQuorum, !hasRoom else { return !hasQuorum }
+        return leadership.handover == nil && !leadership.followers.contains { canLead($0) && $0.hasRoom && $0.currentSince != nil }
     }
 }

@@ -1,138 +1,95 @@
-/// Writes, the claims that rest on them, and what may be applied.
+/// Moves entries from the log to the ledger and the table.
 extension Group {
-    /// Adds a change to the ledger write of this step, and returns its number. The chosen index rides along, with the configurations and
-    /// settings at or below it.
-    /// - Parameter isAcceptance: the entries are not said to be chosen, so the chosen index may come with a later write.
-    @discardableResult
+    /// Adds a change to the ledger write of this step. The write also carries the chosen index, with the configurations and settings up to it.
+    /// - Parameter isAcceptance: the entries are not stored as chosen, so the chosen index may wait for a later write.
     mutating func write(
-        promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil,
-        configurations: [ChosenConfiguration] = [], peers: [PeerMemory] = [], isAcceptance: Bool = false, _ now: Instant,
-        _ output: inout Output
-    ) -> UInt64 {
-        writeNumber += 1
+        promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil, configurations: [ChosenConfiguration] = [],
+        peers: [PeerMemory] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
+    ) {
+        let written = durability.chosenWritten
+        let index = written < chosenUpTo && !(isAcceptance && chosenIndexMayLag(now)) ? chosenUpTo : nil
         var configurations = configurations
-        var settings: [ChosenSettings] = []
-        var chosen: Slot?
-        if chosenWritten < chosenUpTo, !(isAcceptance && chosenMayLag(now)) {
-            chosen = chosenUpTo
-            configurations.append(contentsOf: self.configurations.learned(above: chosenWritten))
-            settings = replicatedSettings.filter { $0.slot > chosenWritten }
-            chosenWritten = chosenUpTo
-            chosenUnwrittenSince = nil
-        }
+        if index != nil { configurations.append(contentsOf: chosen.configurations(above: written)) }
         let write = LedgerWrite(
-            number: writeNumber, promise: promise, entries: entries, chosenUpTo: chosen, membership: membership,
-            configurations: configurations, settings: settings, peers: peers)
+            number: durability.issueWrite(chosenUpTo: index, at: now), promise: promise, entries: entries, chosenUpTo: index,
+            membership: membership, configurations: configurations,
+            settings: index == nil ? [] : chosen.settings.filter { $0.slot > written },
+            peers: peers)
         if output.write == nil { output.write = write } else { output.write?.merge(write) }
-        oldestWriteAt = oldestWriteAt ?? now
-        return writeNumber
     }
 
-    /// Whether this write may leave out the chosen index. Writing it with every acceptance would cost a row and a page each time. If the stored index
-    /// lags, more slots have to be chosen again after a restart, but nothing that was acknowledged is lost. An acknowledgement rests on the index
-    /// only for slots that are known to be chosen and were not accepted at its ballot. The index never lags behind those.
-    private func chosenMayLag(_ now: Instant) -> Bool {
+    /// Writing the chosen index with every acceptance would cost a row and a page each time. If the stored index lags, more slots have to be
+    /// chosen again after a restart, but nothing that was acknowledged is lost. An acknowledgement depends on the index only for chosen slots
+    /// that were not accepted at its ballot, and the index never lags behind those.
+    private func chosenIndexMayLag(_ now: Instant) -> Bool {
+        let written = durability.chosenWritten
         // The lag stays far below α. Otherwise the slots that a restart finds might not fit into one ballot's window.
         let lagMax = min(settings.chosenLagSlotsMax, settings.alpha / 8)
-        guard chosenWritten.distance(to: chosenUpTo) < lagMax, let chosenUnwrittenSince else { return false }
-        return now < chosenUnwrittenSince + settings.chosenLagMax && log[chosenWritten.next]?.ballot == acceptance.ballot
-            && configurations.learned(above: chosenWritten).isEmpty && !replicatedSettings.contains { $0.slot > chosenWritten }
+        guard written.distance(to: chosenUpTo) < lagMax, let since = durability.chosenLagsSince else { return false }
+        return now < since + settings.chosenLagMax && log[written.next]?.ballot == acceptor.ballot
+            && chosen.configurations(above: written).isEmpty && !chosen.settings.contains { $0.slot > written }
+    }
+
+    var chosenIndexDueAt: Instant { durability.chosenLagsSince.map { $0 + settings.chosenPersistDelay } ?? .distantFuture }
+
+    /// Writes the chosen index if no other write has carried it for a while, so that a restart has less to fetch.
+    mutating func tickChosenIndex(_ now: Instant, _ output: inout Output) {
+        guard now >= chosenIndexDueAt else { return }
+        if durability.unsyncedSince == nil { write(now, &output) } else { durability.postponeChosenIndex(at: now) }
     }
 
     mutating func persisted(_ receipt: SyncReceipt, _ now: Instant, _ output: inout Output) {
-        invariant(receipt.upTo > writesPersisted && receipt.upTo <= writeNumber, "receipts come in the order of their writes, each once")
-        writesPersisted = receipt.upTo
-        oldestWriteAt = writesPersisted < writeNumber ? now : nil
-        if let chosen = receipt.chosenUpTo, hasWitnesses { chosenSynced = chosen }
+        if let index = receipt.chosenUpTo, hasWitnesses { durability.chosenIndexSynced(upTo: index) }
         var accepted: DurableClaim?
-        for durable in pendingClaims.release(receipt) {
+        for durable in durability.release(receipt, at: now) {
+            durability.advance(by: durable, acceptingAt: acceptor.ballot)
             switch durable.claim {
             case .prepare(let ballot): ballotIsDurable(ballot, durable, now, &output)
             case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, restingOn: durable, &output)
-            case .accept(let message):
-                if message.ballot == acceptance.ballot { durableUpTo = max(durableUpTo, message.upTo) }
-                accepted = durable
-            case .store(_, let upTo):
-                durableUpTo = max(durableUpTo, upTo)
-                unsyncedFetch = pendingClaims.firstStored
-            case .choose(let upTo): durableUpTo = max(durableUpTo, upTo)
+            case .accept: accepted = durable
             case .enter(let stage): stageIsDurable(stage, now, &output)
             case .remember(let replica): startIsDurable(replica, &output)
+            case .store, .choose: break
             }
         }
-        if let accepted { tellAcceptance(restingOn: accepted, now, &output) }
+        if let accepted { acceptanceIsDurable(accepted, now, &output) }
     }
 
-    var acknowledgement: Acknowledgement {
-        if case .accept(let message)? = durableAcceptance?.claim { message } else { .none }
+    /// Renumbers writes from the last synced one on, and returns by how much their numbers have shrunk. Replicas that differ only in these
+    /// numbers behave alike, so a state explorer can treat them as one.
+    package mutating func renumberWrites() -> UInt64 { durability.renumber() }
+
+    /// Advances the chosen index over entries that are in the log.
+    mutating func choose(upTo slot: Slot, _ now: Instant) {
+        guard slot > chosenUpTo else { return }
+        while chosenUpTo < slot {
+            let entry = log.chosenEntry(at: chosenUpTo.next)
+            chosen.append(entry)
+            if case .configuration(let configuration) = entry.content { peers.include(configuration) }
+        }
+        settings.alpha = chosen.alpha
+        durability.chosenIndexAdvanced(at: now)
     }
 
     /// The last slot that may be applied. It is chosen, and durable here, so a table never holds what its own ledger may lack.
-    var appliableUpTo: Slot {
-        var limit = min(chosenUpTo, durableUpTo)
-        if let unsyncedFetch { limit = min(limit, unsyncedFetch.previous) }
-        return max(limit, appliedUpTo)
-    }
+    var appliableUpTo: Slot { max(min(chosenUpTo, durability.syncedUpTo), appliedUpTo) }
 
-    /// Whether more could be applied, but the table already has as much to do as it may.
-    package var keepsFromTable: Bool { awaited == nil && handedUpTo < appliableUpTo }
+    /// Whether more entries could be applied, but the table's queue is full.
+    package var hasApplyBacklog: Bool { catchUp.snapshot == nil && handedUpTo < appliableUpTo }
 
     mutating func handOut(_ now: Instant, _ output: inout Output) {
-        guard awaited == nil else { return }
-        let limit = min(appliableUpTo, appliedUpTo.advanced(by: settings.applyingEntriesMax))
-        while handedUpTo < limit {
-            let slot = handedUpTo.next
-            guard let entry = log[slot] else {
-                invariant(false, "slot \(slot) is chosen and not applied, so it is in memory")
-                return
-            }
-            output.apply.append(SlottedEntry(slot: slot, entry: entry))
-            handedUpTo = slot
-            applyingSince = applyingSince ?? now
-        }
+        guard catchUp.snapshot == nil else { return }
+        table.handOut(upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyingEntriesMax)), from: log, at: now, &output)
     }
 
     mutating func applied(upTo slot: Slot, _ now: Instant, _ output: inout Output) {
         invariant(slot <= handedUpTo, "what is applied was handed out")
-        // This report is about a table that a snapshot has replaced.
+        // A lower report comes from a table that a snapshot has replaced.
         guard slot >= appliedUpTo else { return }
-        appliedUpTo = slot
-        applyingSince = appliedUpTo < handedUpTo ? now : nil
-        while log.start <= appliedUpTo, log.count > settings.retainedEntriesMax || log.byteCount > settings.retainedBytesMax {
-            log.dropFirst()
-        }
-        leadershipApplied(now, &output)
-        fetchOnceTableHasRoom(now, &output)
-    }
-
-    /// Moves the chosen index over entries that are in the log, and takes in configurations and settings on the way.
-    mutating func choose(upTo slot: Slot, _ now: Instant, _ output: inout Output) {
-        guard slot > chosenUpTo else { return }
-        var next = chosenUpTo.next
-        while next <= slot {
-            guard let entry = log[next] else {
-                invariant(false, "slot \(next) is chosen, so its value is known")
-                return
-            }
-            chosenStamp = max(chosenStamp, entry.stamp)
-            if case .configuration(let configuration) = entry.content {
-                configurations.add(configuration, chosenAt: next)
-                include(configuration)
-            }
-            if case .settings(let settings) = entry.content { adopt(ChosenSettings(slot: next, settings: settings)) }
-            next = next.next
-        }
-        chosenUpTo = slot
-        chosenUnwrittenSince = chosenUnwrittenSince ?? now
-    }
-
-    /// Writes the chosen index if no other write has carried it for a while, so that a restart has less to ask for.
-    mutating func tickChosen(_ now: Instant, _ output: inout Output) {
-        guard let since = chosenUnwrittenSince, now >= since + settings.chosenPersistDelay else { return }
-        guard oldestWriteAt == nil else {
-            chosenUnwrittenSince = now
-            return
-        }
-        write(now, &output)
+        table.advance(to: slot, at: now)
+        while log.start <= slot, log.count > settings.retainedEntriesMax || log.byteCount > settings.retainedBytesMax { log.dropFirst() }
+        freshness.applied(upTo: slot)
+        leadership?.applied(upTo: slot)
+        if catchUp.waitsForTable, tableHasRoom { sendFetch(now, &output) }
     }
 }

@@ -2,7 +2,7 @@
 /// (docs/protocol.md, "Quiescent groups").
 ///
 /// The driver calls `remove` before each step of a quiescent group, and `add` after each step that leaves it quiescent. So a group
-/// decides nothing before it knows of all that was granted in its name.
+/// knows every lease that was granted on its behalf before it decides anything.
 package struct NodeLeases: Hashable, Sendable {
     /// What the driver has to do.
     package struct Output: Sendable {
@@ -15,10 +15,10 @@ package struct NodeLeases: Hashable, Sendable {
         let since: Instant
         /// How many followers make a quorum with the leader.
         let grantsNeeded: Int
-        var followers: [Follower]
+        var followers: [Grantor]
     }
 
-    private struct Follower: Hashable, Sendable {
+    private struct Grantor: Hashable, Sendable {
         let node: NodeID
         var echoed: Instant
         var repliedAt: Instant
@@ -57,13 +57,13 @@ package struct NodeLeases: Hashable, Sendable {
         switch quiescence {
         case .leads(let since):
             guard let leadership = group.leadership, let configuration = group.configuration else { return }
-            let followers = leadership.progress.compactMap { peer -> Follower? in
+            let followers = leadership.followers.compactMap { peer -> Grantor? in
                 guard peer.isQuiescent, let echoed = peer.echoed, let repliedAt = peer.repliedAt else { return nil }
-                return Follower(node: peer.node, echoed: echoed, repliedAt: repliedAt)
+                return Grantor(node: peer.node, echoed: echoed, repliedAt: repliedAt)
             }
             led[number] = Led(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
         case .follows(let leader, let ticket):
-            followed[number] = Followed(leader: leader, ticket: ticket, contactAt: group.leaderContact.at)
+            followed[number] = Followed(leader: leader, ticket: ticket, contactAt: group.election.contactAt)
         }
     }
 
@@ -79,15 +79,14 @@ package struct NodeLeases: Hashable, Sendable {
         guard let number = group.ticket?.number else { return }
         var isRenewed = false
         for follower in led[number]?.followers ?? [] {
-            guard let index = group.leadership?.index(of: follower.node) else { continue }
-            if group.leadership?.progress[index].echoed != follower.echoed { isRenewed = true }
-            group.leadership?.progress[index].echoed = follower.echoed
-            group.leadership?.progress[index].repliedAt = follower.repliedAt
+            guard let index = group.leadership?.followers.firstIndex(where: { $0.node == follower.node }) else { continue }
+            if group.leadership?.followers[index].echoed != follower.echoed { isRenewed = true }
+            group.leadership?.followers[index].renew(echoed: follower.echoed, repliedAt: follower.repliedAt)
         }
         if isRenewed, let confirmedAt = group.confirmedAt, confirmedAt < .distantFuture { group.noteFreshness(asOf: confirmedAt) }
         guard let entry = followed[number] else { return }
-        group.grant.extend(for: group.leaderContact.ballot, until: entry.grantedUntil)
-        group.leaderContact.at = entry.contactAt
+        group.grant.extend(for: group.election.leaderBallot, until: entry.grantedUntil)
+        group.election.extend(from: entry.contactAt)
         if let probe = entry.answeredProbe { group.noteFreshness(asOf: probe) }
     }
 
@@ -100,7 +99,7 @@ package struct NodeLeases: Hashable, Sendable {
         var named: [NodeID: GroupSet] = [:]
         for (number, entry) in led where entry.since < now {
             let holdsLease = entry.followers.count { now < $0.echoed + settings.lease } >= entry.grantsNeeded
-            if holdsLease, entry.followers.allSatisfy({ now - $0.repliedAt <= settings.electionTimeout * 2 }) {
+            if holdsLease, entry.followers.allSatisfy({ now - $0.repliedAt <= settings.peerTimeout }) {
                 for follower in entry.followers { named[follower.node, default: GroupSet()].insert(number) }
             } else {
                 output.wake.append(number)
@@ -123,7 +122,7 @@ package struct NodeLeases: Hashable, Sendable {
 
     // MARK: Messages
 
-    /// Read `now` after the message has been taken in.
+    /// Read `now` after the message has been received.
     package mutating func received(_ message: NodeMessage, from node: NodeID, at now: Instant) -> Output {
         switch message {
         case .heartbeat(let message): Output(messages: [(.reply(grant(message, to: node, now)), node)])

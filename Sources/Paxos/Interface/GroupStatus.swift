@@ -1,11 +1,11 @@
 /// The state of a group from one step to the next. The driver reads it for every command, without access to the group itself.
 package struct GroupStatus: Hashable, Sendable {
-    /// The ballot under which this replica leads; nil where it does not.
+    /// The ballot under which this replica leads. Nil if it does not.
     package internal(set) var leads: Ballot?
     /// The leader as far as this replica knows.
     package internal(set) var leader: NodeID?
     package internal(set) var isCandidate = false
-    /// Whether the node's heartbeats stand for those of the group.
+    /// Whether the node's heartbeats replace those of the group.
     package internal(set) var isQuiescent = false
     package internal(set) var stage = Stage.bootstrapping
     /// Whether a configuration that governs open slots names this replica.
@@ -14,15 +14,15 @@ package struct GroupStatus: Hashable, Sendable {
     package internal(set) var isRolledForward = false
     package internal(set) var isReadable = false
     package internal(set) var refusesWrites = false
-    /// The group's level. A replica without a place may not know it, and gives what the members' programs support.
+    /// The group's level. A non-member may not know it, and reports what the members' programs support.
     package internal(set) var level = FeatureLevel.first
     package internal(set) var chosenUpTo = Slot.none
     /// Whether this leader has proposed something that is not known to be chosen.
     package internal(set) var hasOpenProposals = false
     /// Whether this leader's own write may be all that is missing for a slot to be chosen.
     package internal(set) var choosesWithOwnWrite = false
-    /// The table has as much to do as it may have, and more entries wait for it.
-    package internal(set) var keepsFromTable = false
+    /// The table's queue is full, and more entries wait for it.
+    package internal(set) var hasApplyBacklog = false
     package internal(set) var proposalRoom = 0
     package internal(set) var proposalByteRoom = 0
     /// When the next tick is due.
@@ -30,10 +30,29 @@ package struct GroupStatus: Hashable, Sendable {
 
     package var isBootstrapped: Bool { stage == .bootstrapped }
 
-    /// Whether more has changed since than the deadline.
+    /// Whether anything but the deadline has changed.
     package func differs(from earlier: GroupStatus) -> Bool {
         var earlier = earlier
         earlier.deadline = deadline
         return earlier != self
+    }
+}
+
+/// What a group's last step says about reads.
+package struct ReadStatus: Hashable, Sendable {
+    /// No other leader can have been elected before this moment. Nil if this replica holds no lease.
+    let leaseEnd: Instant?
+    /// Whether this replica leads, and its table holds everything that is chosen.
+    let isCurrentLeader: Bool
+    /// The table holds everything acknowledged before this moment.
+    let asOf: Instant?
+
+    /// Whether no other leader can have been elected by `now`. Call this *after* reading the data that it is to cover.
+    package func leaseHolds(at now: Instant) -> Bool { leaseEnd.map { now < $0 } ?? false }
+
+    /// How old the table may be. Nil if nothing bounds it.
+    package func staleness(at now: Instant) -> TimeSpan? {
+        if isCurrentLeader, leaseHolds(at: now) { return .zero }
+        return asOf.map { now - $0 }
     }
 }

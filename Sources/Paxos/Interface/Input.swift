@@ -3,24 +3,24 @@ package enum Input: Hashable, Sendable {
     case received(Envelope)
     /// At most as many commands as `Group.proposalRoom` says. `stamp` is the leader's wall clock.
     case proposed([[UInt8]], stamp: Stamp)
-    /// A deadline has passed. `random` is a new random number. Unless the replica `mayStand`, it leaves an election to others for a while,
-    /// and as a leader causes none.
-    case ticked(random: UInt64, mayStand: Bool = true)
+    /// A deadline has passed. `random` is a new random number. Without `mayCampaign`, the replica backs off from an election, and
+    /// a leader begins no handover.
+    case ticked(random: UInt64, mayCampaign: Bool = true)
     case persisted(SyncReceipt)
     case applied(upTo: Slot)
     /// Rows that `Output.reads` asked for.
     case ledgerRead(LogRequest, LogRows)
     /// A snapshot has become the table, and the ledger's rows after it are applied. The ledger has recorded this durably.
     case snapshotInstalled(InstalledSnapshot)
-    /// All peers were asked for a snapshot in vain, and none is being installed. If the group awaits none afterwards, none may be installed.
+    /// No peer has provided a snapshot, and none is being installed. If the group awaits none afterwards, none may be installed.
     case snapshotNotFound
-    /// Give this node's place in the group to the newest life that has introduced itself there, if this replica leads.
+    /// Replace this node's member by the newest life that has introduced itself there, if this replica leads.
     case replacementWanted(NodeID)
     /// Give the group these members, one change after the other, if this replica leads. Ascending.
     case membersWanted([NodeID])
     /// This node has said that it has no replica of the group.
     case hasNoReplica(NodeID)
-    /// Whether this replica's disk has room for more than a reserve.
+    /// Whether this replica's disk has free space beyond its reserve.
     case roomChanged(hasRoom: Bool)
     /// The nodes that this node has streams with, in both directions.
     case streamsChanged(with: [NodeID])
@@ -45,7 +45,7 @@ package struct LogRequest: Hashable, Sendable {
 
 /// The ledger's answer to a `LogRequest`.
 package struct LogRows: Hashable, Sendable {
-    /// The rows from the request's first slot on, without a gap. Empty where that slot is compacted.
+    /// The rows from the request's first slot on, without a gap. Empty if that slot is compacted.
     package let entries: [SlottedEntry]
     package let compactedUpTo: Slot
 

@@ -5,7 +5,7 @@ package struct LedgerWrite: Hashable, Sendable {
     package private(set) var promise: Ballot?
     /// In the order in which they are to be written. A later entry for a slot replaces an earlier one.
     package private(set) var entries: [SlottedEntry]
-    /// Every slot up to here is known to be chosen. This rides along with other changes, or waits for a while before it gets a sync of its own.
+    /// Every slot up to here is known to be chosen. It is written with other changes, or gets a sync of its own after a delay.
     package private(set) var chosenUpTo: Slot?
     package private(set) var membership: Membership?
     /// Configurations newly known to be chosen.
@@ -75,7 +75,7 @@ package struct LedgerState: Hashable, Sendable {
     package var identity: ReplicaIdentity
     package var promise: Ballot
     package var chosenUpTo: Slot
-    /// The chosen index that the ledger itself has recorded. It is lower than `chosenUpTo` where the table has come further. Configurations
+    /// The chosen index that the ledger itself has recorded. It is lower than `chosenUpTo` if the table is ahead. Configurations
     /// and settings chosen above it are in the log only, and still have to be recorded.
     package var recordedChosenUpTo: Slot
     package var membership: Membership
@@ -83,21 +83,21 @@ package struct LedgerState: Hashable, Sendable {
     package var settings: [ChosenSettings]
     /// Every row above `chosenUpTo`, ascending; there may be gaps.
     package var entries: [SlottedEntry]
-    /// Rows up to here are compacted. 0 where none are.
+    /// Rows up to here are compacted. 0 if none are.
     package var compactedUpTo: Slot
-    /// The stamp of the row at `chosenUpTo`; zero where there is none.
+    /// The stamp of the row at `chosenUpTo`; zero if there is none.
     package var stampAtChosen: Stamp
     package var origin: Origin
     /// The starts of this incarnation that peers may remember, including the present one.
     package var starts: [Boot]
     package var peers: [PeerMemory]
 
-    /// Combines a ledger with the table beside it. The table may have come further, because the ledger does not sync for its chosen index
+    /// Combines a ledger with the table beside it. The table may be ahead, because the ledger does not sync for its chosen index
     /// alone. What is applied is chosen.
     /// - Parameters:
     ///   - configurations: the chosen configurations that the ledger has recorded. The same holds for `settings`.
     ///   - rows: every row above `recordedChosenUpTo`, ascending, and without a gap up to `appliedUpTo`.
-    ///   - stamp: the stamp of the row at `recordedChosenUpTo`. Zero where there is none.
+    ///   - stamp: the stamp of the row at `recordedChosenUpTo`. Zero if there is none.
     package init(
         identity: ReplicaIdentity, promise: Ballot, recordedChosenUpTo: Slot, appliedUpTo: Slot, membership: Membership,
         configurations: [ChosenConfiguration], settings: [ChosenSettings] = [],
@@ -119,11 +119,11 @@ package struct LedgerState: Hashable, Sendable {
         self.origin = origin
         self.starts = starts
         self.peers = peers
-        for row in applied { take(row) }
+        for row in applied { adopt(row) }
     }
 
-    /// Takes in a chosen entry, which the ledger may have recorded already.
-    private mutating func take(_ row: SlottedEntry) {
+    /// Adopts a chosen entry, which the ledger may have recorded already.
+    private mutating func adopt(_ row: SlottedEntry) {
         switch row.entry.content {
         case .configuration(let configuration) where !configurations.contains { $0.configuration.number == configuration.number }:
             configurations.append(ChosenConfiguration(slot: row.slot, configuration: configuration))

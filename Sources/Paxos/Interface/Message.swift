@@ -3,9 +3,9 @@ package enum Message: Hashable, Sendable {
     /// Who the sender is, and what it knows of the group's bootstrap. Also the answer to a message that was addressed to an earlier life of
     /// the sender.
     case introduction(Introduction)
-    /// Asks whether the receiver would promise this ballot, before anything durable is spent on an election (Ongaro's thesis, §9.6). If the
-    /// receiver has promised it already, the message says that the candidate still waits for the rest of a promise, and asks whether the
-    /// receiver is still there.
+    /// Asks whether the receiver would promise this ballot, before an election writes anything (Ongaro's thesis, §9.6). If the
+    /// receiver has promised it already, the message says that the candidate still waits for the rest of a promise, and checks that the
+    /// receiver is up.
     case preVote(PreVote)
     case preVoteReply(PreVoteReply)
     /// Phase 1a for every slot from `from` on.
@@ -28,8 +28,8 @@ package enum Message: Hashable, Sendable {
     case handover(Handover)
 }
 
-/// A message with its sender and its receiver. Incarnations and boots keep messages from counting that come from an earlier life or
-/// process, or are addressed to one.
+/// A message with its sender and its receiver. Incarnations and boots let the receiver discard messages from or to an earlier life
+/// or process.
 package struct Envelope: Hashable, Sendable {
     package let from: ReplicaIdentity
     /// The receiver's `incarnation` and `boot` as the sender last knew them. Unknown until then.
@@ -38,7 +38,7 @@ package struct Envelope: Hashable, Sendable {
     package let configuration: UInt64
     package let message: Message
     /// The group's time on a heartbeat, and the sender's wall clock on replies to heartbeats and on promises. The core does not read it. Zero
-    /// on other messages, and where it is not known.
+    /// on other messages, and if it is not known.
     package var clock = Stamp.zero
 
     package init(from: ReplicaIdentity, to: ReplicaIdentity, configuration: UInt64, message: Message) {
@@ -75,6 +75,8 @@ package enum Stage: UInt8, Hashable, Sendable {
     /// The group exists, and this replica is not a member. It has another incarnation than the group knows, or has lost what it promised.
     /// Votes for nothing.
     case notMember = 3
+
+    var isBeforeBootstrap: Bool { self == .bootstrapping || self == .ready }
 }
 
 /// What a group's first members held at its bootstrap: nothing, or the same backup.
@@ -94,12 +96,12 @@ package struct Origin: Hashable, Sendable {
 
 package struct Introduction: Hashable, Sendable {
     package let stage: Stage
-    /// The members whose incarnations are known (bootstrapping), stored (ready) or in force (bootstrapped). Empty where the sender is not a
+    /// The members whose incarnations are known (bootstrapping), stored (ready) or in force (bootstrapped). Empty if the sender is not a
     /// member. Ascending by node.
     package let members: [Configuration.Member]
     /// Only members with the same origin bootstrap together.
     package let origin: Origin
-    /// The highest level that the sender's program supports. A group takes in no replica that can't apply its log.
+    /// The highest level that the sender's program supports. A group adds no replica that can't apply its log.
     package let supportedLevel: FeatureLevel
     /// Nil from release 0.1.0, and on a link that speaks the wire version of that release.
     package let recollection: Recollection?
@@ -242,7 +244,7 @@ package struct Heartbeat: Hashable, Sendable {
     package let chosenUpTo: Slot
     /// The leader's clock. The reply echoes it, and the lease counts from here.
     package let sentAt: Instant
-    /// The duration of the lease that the leader asks for. Zero where it wants none. The receiver then promises no other ballot for
+    /// The duration of the lease that the leader asks for. Zero if it wants none. The receiver then promises no other ballot for
     /// `Settings.grantSpan`.
     package let lease: TimeSpan
     /// What the receiver last acknowledged. A receiver that holds less has lost its memory, and stops voting.
@@ -279,13 +281,13 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let appliedUpTo: Slot
     /// The sender's clock. It asks how fresh the sender's table is.
     package let probe: Instant
-    /// Whether the sender's disk has room for more than its reserve.
+    /// Whether the sender's disk has free space beyond its reserve.
     package let hasRoom: Bool
     /// The highest level that the sender's program supports.
     package let supportedLevel: FeatureLevel
-    /// How many voters the sender has streams with in both directions, itself included. 0 where it does not say.
+    /// How many voters the sender has streams with in both directions, itself included. 0 if it does not say.
     package let reach: UInt8
-    /// Whether the sender has taken the heartbeat's offer of quiescence.
+    /// Whether the sender has accepted the heartbeat's offer of quiescence.
     package let isQuiescent: Bool
     /// The sender will not fetch slots up to here, even after a crash. Nil in a group without witnesses.
     package let storedUpTo: Slot?
@@ -324,7 +326,7 @@ package struct Fetch: Hashable, Sendable {
 package struct ChosenEntries: Hashable, Sendable {
     /// The slot of the first entry. The others follow without a gap.
     package let first: Slot
-    /// Empty where the sender can't provide the requested slots.
+    /// Empty if the sender can't provide the requested slots.
     package let entries: [Entry]
     package let chosenUpTo: Slot
     /// The sender keeps no row up to here, or says so because a snapshot would be cheaper for both.

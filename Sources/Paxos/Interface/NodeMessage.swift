@@ -27,7 +27,7 @@ package struct ProcessTime: Hashable, Sendable {
     }
 }
 
-/// Stands for a heartbeat of each group that it names. Their leaders held their leases when it was sent.
+/// Replaces a heartbeat of each group that it names. Their leaders held their leases when it was sent.
 package struct NodeHeartbeat: Hashable, Sendable {
     package let sentAt: ProcessTime
     package let lease: TimeSpan
@@ -46,7 +46,7 @@ package struct NodeHeartbeat: Hashable, Sendable {
 package struct NodeHeartbeatReply: Hashable, Sendable {
     /// The heartbeat's `sentAt`.
     package let sentAt: ProcessTime
-    /// Those of the heartbeat's groups in which the sender grants the lease.
+    /// The heartbeat's groups in which the sender grants the lease.
     package let groups: GroupSet
     /// The sender's clock. It asks how fresh the sender's tables are.
     package let probe: ProcessTime

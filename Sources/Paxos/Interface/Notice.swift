@@ -11,7 +11,7 @@ package enum Notice: Hashable, Sendable {
     /// A peer has streams with this many voters, itself included, and this leader with fewer.
     case reachesMore(NodeID, Int, than: Int)
     case replacement(of: NodeID, ReplacementAnswer)
-    /// The answer to `Input.membersWanted`. Nil where the change goes on by itself, or is done.
+    /// The answer to `Input.membersWanted`. Nil if the change is in progress, or is done.
     case membersWanted([NodeID], ReplacementRefusal?)
     /// The leader proposes these members.
     case changesMembers([Configuration.Member])
@@ -19,12 +19,12 @@ package enum Notice: Hashable, Sendable {
     case raisesLevel(FeatureLevel)
     /// A learner has caught up, so the leader proposes that it votes.
     case promotes(NodeID)
-    /// No log holds any more what this replica lacks, or its own table is lost.
+    /// The slots that this replica lacks are compacted, or its own table is lost.
     case awaitsSnapshot(atLeast: Slot)
     case snapshotInstalled(Slot)
     /// This log kept what a peer needs from a slot on, and has become too large to keep it any longer.
     case logTooLarge(for: NodeID, needs: Slot)
-    /// The group has given this life the place of a lost one.
+    /// The group has added this life as a learner.
     case joined
     /// This first member began with another backup, or with none.
     case differsInOrigin(NodeID)
@@ -43,7 +43,7 @@ package enum ReplacementRefusal: Hashable, Sendable {
     /// This replica does not lead, or is not ready to.
     case doesNotLead
     case isNoMember
-    /// No life without a place in the group has introduced itself from this node.
+    /// No non-member has introduced itself from this node.
     case hasNoNewcomer
     /// The member has replied lately, or this leader has not led for long enough to say that it is silent.
     case mayBeAlive
@@ -51,7 +51,7 @@ package enum ReplacementRefusal: Hashable, Sendable {
     case isTooOld(for: FeatureLevel)
     /// Only one change is allowed at a time. An earlier one is not chosen, or does not govern yet.
     case changeUnderWay
-    /// As many slots are open as may be. Ask again later.
+    /// The window of open slots is full. Retry later.
     case hasNoRoom
     /// The group's feature level is too low, since some member runs an older program.
     case levelIsTooLow
@@ -75,12 +75,17 @@ package enum StepDownReason: Hashable, Sendable {
 package enum NonMemberReason: Hashable, Sendable {
     /// The peer's group exists, and knows another incarnation of this replica.
     case knownOtherwise(by: NodeID)
-    /// The peer's group has no place for this node.
+    /// The peer's group does not include this node.
     case notNamed(by: NodeID)
     /// The peer's group exists, and this ledger holds nothing of it.
     case knowsNothing(ofGroupOf: NodeID)
     /// A peer remembers something of this life that the ledger does not hold. The directory was restored from an older copy.
     case olderCopy(RollbackEvidence, rememberedBy: NodeID)
+
+    /// A peer's configuration names another life of this replica's node, or none.
+    static func reported(by node: NodeID, naming member: Configuration.Member?) -> NonMemberReason {
+        member == nil ? .notNamed(by: node) : .knownOtherwise(by: node)
+    }
 
     var reporter: NodeID? {
         if case .olderCopy(_, let node) = self { node } else { nil }

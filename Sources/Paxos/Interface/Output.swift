@@ -4,7 +4,7 @@ package struct Output: Hashable, Sendable {
     package var write: LedgerWrite?
     /// Messages that may leave at once. None of them rests on an unsynced write.
     package var messages: [Envelope] = []
-    /// Newly chosen entries that are durable here. They follow without a gap on those given out before.
+    /// Newly chosen entries that are durable here. They follow without a gap on those of earlier outputs.
     package var apply: [SlottedEntry] = []
     package var reads: [LogRequest] = []
     /// Set only once. It stays valid until a snapshot has been installed.
@@ -15,7 +15,7 @@ package struct Output: Hashable, Sendable {
     package init() {}
 }
 
-/// A need for a snapshot. No log holds any more what this replica lacks, so its table has to become that of a peer's snapshot.
+/// The slots that this replica lacks are compacted, so a peer's snapshot has to replace its table.
 package struct SnapshotNeed: Hashable, Sendable {
     /// The peer to ask first.
     package let peer: NodeID

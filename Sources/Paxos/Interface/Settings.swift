@@ -2,9 +2,9 @@
 package struct Settings: Hashable, Sendable {
     /// How often a leader sends heartbeats. Several fit into a lease, so that one may be lost.
     package var heartbeatInterval = TimeSpan.milliseconds(50)
-    /// A leader that has sent no entries for so long sends half as many heartbeats.
+    /// A leader that has sent no entries for this long sends half as many heartbeats.
     package var idleAfter = TimeSpan.milliseconds(2000)
-    /// A leader that has sent no entries for so long offers quiescence. To wake costs nothing, so this is short.
+    /// A leader that has sent no entries for this long offers quiescence. Waking costs nothing, so this is short.
     package var quiescentAfter = TimeSpan.milliseconds(150)
     /// A quiescent group exchanges heartbeats of its own at least this often. They carry the time by which keys expire.
     package var quiescenceMax = TimeSpan.milliseconds(60_000)
@@ -16,7 +16,7 @@ package struct Settings: Hashable, Sendable {
     package var clockDriftPerMille: Int64 = 10
     /// The largest random time that is added to a follower's election timeout, so that two rarely become candidates at once.
     package var electionJitter = TimeSpan.milliseconds(80)
-    /// How long a candidate waits for a quorum before it starts anew under a higher ballot. It goes on while a promise or a fetch is still arriving.
+    /// How long a candidate waits for a quorum before it retries under a higher ballot. It continues while a promise or a fetch is still arriving.
     package var candidacyTimeout = TimeSpan.milliseconds(400)
     /// A transfer of several messages has failed if none arrives for this long. So a single one has to cross the link in this time.
     package var transferTimeout = TimeSpan.milliseconds(5000)
@@ -26,7 +26,7 @@ package struct Settings: Hashable, Sendable {
     package var stallLimit = TimeSpan.milliseconds(1000)
     /// How long the preferred leader must have kept up before leadership moves to it.
     package var handoverSteadiness = TimeSpan.milliseconds(1000)
-    /// How long a leader refuses commands for a handover before it calls the handover off.
+    /// How long a leader refuses commands for a handover before it cancels the handover.
     package var handoverTimeout = TimeSpan.milliseconds(500)
     /// How long a peer must have had streams with more voters than the leader before leadership moves to it. The two ends of a broken
     /// stream notice it within a second of each other.
@@ -35,8 +35,7 @@ package struct Settings: Hashable, Sendable {
     /// How long a leader works on a change of members after the last request for it.
     package var memberRequestTimeout = TimeSpan.milliseconds(5000)
     package var fetchTimeout = TimeSpan.milliseconds(300)
-    /// How long a newly chosen index may wait for another write to carry it. So the ledger of an idle node soon shows as chosen what was
-    /// acknowledged.
+    /// How long a newly chosen index may wait for another write to carry it. So an idle node's ledger soon shows acknowledged writes as chosen.
     package var chosenPersistDelay = TimeSpan.milliseconds(100)
     /// While acceptances are written, the chosen index in the ledger lags by fewer slots than this. A restart has to have these slots chosen again.
     package var chosenLagSlotsMax = 512
@@ -46,13 +45,13 @@ package struct Settings: Hashable, Sendable {
     /// α: slot *s* is governed by the configuration chosen at or below *s − α*. It also bounds the slots in flight. Every release
     /// bootstraps groups with this value. A value in the group's log takes precedence.
     package var alpha = 4096
-    /// The highest level that this program supports. It is lower only where an older program is simulated.
+    /// The highest level that this program supports. It is lower only when an older program is simulated.
     package var supportedLevel = FeatureLevel.newest
     /// The most bytes of entries in one message, unless a single entry is larger.
     package var messageBytesMax = 1 << 20
     /// A message with more bytes of entries than this may go by stream. It then takes long on a slow link, and is hardly ever lost.
     package var promptBytesMax = 1000
-    /// The most bytes of unacknowledged entries on the way to one peer.
+    /// The most bytes of unacknowledged entries in flight to one peer.
     package var flightBytesMax = 8 << 20
     /// Applied entries that are kept in memory for followers a little behind.
     package var retainedEntriesMax = 4096
@@ -60,7 +59,7 @@ package struct Settings: Hashable, Sendable {
     /// A leader takes no commands while its log in memory holds more bytes than this. The next leader may have to recover all of them over
     /// a connection.
     package var heldBytesMax = 32 << 20
-    /// The most entries that are given out to be applied, and are not applied yet.
+    /// The most entries that the table has been handed and has not applied yet.
     package var applyingEntriesMax = 4096
 
     /// How many no-operations a leader has open at once, so that a configuration governs soon.
@@ -87,4 +86,10 @@ package struct Settings: Hashable, Sendable {
 
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
     package var electionTimeout: TimeSpan { grantSpan(for: lease) }
+
+    /// A peer that has sent nothing for this long counts as silent.
+    var peerTimeout: TimeSpan { electionTimeout * 2 }
+
+    /// How many runs one fetch may ask for. Each run is one message.
+    var fetchRunsMax: Int { min(max(1, flightBytesMax / messageBytesMax), 64) }
 }

@@ -19,6 +19,8 @@ package struct Configuration: Hashable, Sendable {
             self.isVoter = isVoter
         }
 
+        init(_ life: Life, isVoter: Bool = true) { self.init(node: life.node, incarnation: life.incarnation, isVoter: isVoter) }
+
         package var life: Life { Life(node: node, incarnation: incarnation) }
     }
 

@@ -34,7 +34,7 @@ extension Entry.Content {
         }
     }
 
-    /// Nil where the bytes are no content that this version knows.
+    /// Nil if the bytes are malformed, or of a kind that this version does not know.
     package init?(kind: UInt8, payload: [UInt8]) {
         switch kind {
         case 0:

@@ -2,7 +2,7 @@
 package struct Entry: Hashable, Sendable {
     /// The ballot of the acceptance (an acceptor's *vbal* in The Part-Time Parliament).
     package var ballot: Ballot
-    /// The leader's clock when it first proposed the content. A later leader that proposes the content again keeps it, or raises it where
+    /// The leader's clock when it first proposed the content. A later leader that proposes the content again keeps it, or raises it if
     /// stamps would decrease.
     package var stamp: Stamp
     package var content: Content
@@ -33,6 +33,10 @@ package struct Entry: Hashable, Sendable {
         case .settings: 64
         }
     }
+}
+
+extension [Entry] {
+    var byteCount: Int { reduce(0) { $0 + $1.byteCount } }
 }
 
 /// An entry and its slot.

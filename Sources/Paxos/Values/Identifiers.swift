@@ -20,7 +20,7 @@ package struct ShardID: RawRepresentable, Hashable, Comparable, Sendable {
     package static func < (left: ShardID, right: ShardID) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// A position in the replicated log, from 1. Slot 0 stands for "nothing yet".
+/// A position in the replicated log, from 1. Slot 0 means "nothing yet".
 package struct Slot: RawRepresentable, Hashable, Comparable, Sendable, Strideable, CustomStringConvertible {
     package let rawValue: UInt64
 
@@ -64,7 +64,7 @@ package struct Ballot: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var description: String { "\(round).\(node.rawValue)" }
 }
 
-/// Tells one life of a replica's directory from another. It is drawn at random when the directory is made, and is never 0. A replica that
+/// Identifies one life of a replica's directory. It is drawn at random when the directory is made, and is never 0. A replica that
 /// has lost its ledger comes back with another incarnation, and is not a member of its group.
 package struct Incarnation: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt64
@@ -99,7 +99,7 @@ package struct Boot: RawRepresentable, Hashable, Comparable, Sendable, CustomStr
 
     package var hasNumber: Bool { rawValue >> 32 != 0 }
     package var count: UInt64 { hasNumber ? rawValue >> 32 : rawValue }
-    /// 0 where none was drawn.
+    /// 0 if none was drawn.
     package var number: UInt32 { hasNumber ? UInt32(truncatingIfNeeded: rawValue) : 0 }
 
     package static func < (left: Boot, right: Boot) -> Bool { left.rawValue < right.rawValue }

@@ -1,4 +1,4 @@
-/// What a witness gets in place of a snapshot: a chosen slot after which its log begins, and what was chosen about the group up to there.
+/// What a witness gets instead of a snapshot: a chosen slot after which its log begins, and the configurations and settings up to there.
 package struct LogStart: Hashable, Sendable {
     package let slot: Slot
     /// Ascending, and not empty.
@@ -25,7 +25,7 @@ extension LogStart {
         return bytes
     }
 
-    /// Nil where the bytes are malformed.
+    /// Nil if the bytes are malformed.
     package init?(bytes: [UInt8]) {
         guard bytes.count >= 8 else { return nil }
         slot = Slot(integer(bytes, at: 0) as UInt64)

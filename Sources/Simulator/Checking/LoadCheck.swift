@@ -39,7 +39,7 @@ struct LoadCheck {
         bound("entries not applied", group.unapplied, 4 * limits.applyingEntriesMax + limits.alpha + run)
         // A follower learns a little later than its leader which slots are chosen.
         bound("open slots", group.open, 2 * limits.alpha + run)
-        bound("slots proposed and not chosen", group.unproven, limits.alpha)
+        bound("slots proposed and not chosen", group.unchosen, limits.alpha)
         bound("runs before their turn", group.earlyRuns, limits.alpha)
         bound("bytes before their turn", group.earlyBytes, limits.flightBytesMax)
         // A leader stops at the bound, and may have to recover as much again. A replica whose table lags accepts twice as much. What one
@@ -57,7 +57,7 @@ struct LoadCheck {
             ("proposals", load.proposals), ("bytes of proposals", load.proposalBytes), ("reads", load.reads),
             ("reads of the ledger", load.ledgerReads), ("writes of clients", load.writes), ("reads of clients", load.queries),
             ("local reads", load.localReads), ("handovers", load.handovers), ("messages to itself", load.loopback),
-            ("entries not applied", group.unapplied), ("slots not chosen", group.unproven), ("runs before their turn", group.earlyRuns),
+            ("entries not applied", group.unapplied), ("slots not chosen", group.unchosen), ("runs before their turn", group.earlyRuns),
             ("bytes before their turn", group.earlyBytes), ("bytes on the way to a peer", group.flightBytes),
             ("pending claims", group.pendingClaims),
         ].filter { $0.1 != 0 }

@@ -4,36 +4,46 @@ internal import DequeModule
 struct Log: Hashable, Sendable {
     /// The first slot in memory. Earlier ones are on disk only.
     private(set) var start: Slot
-    private var places: Deque<Entry?> = []
+    private var slots: Deque<Entry?> = []
     private(set) var byteCount = 0
 
     init(start: Slot) { self.start = start }
 
-    /// The last slot in memory. `start - 1` where the log is empty.
-    var last: Slot { start.advanced(by: places.count - 1) }
+    /// The last slot in memory. `start - 1` if the log is empty.
+    var last: Slot { start.advanced(by: slots.count - 1) }
 
-    var count: Int { places.count }
+    var count: Int { slots.count }
 
     subscript(slot: Slot) -> Entry? {
         guard slot >= start, slot <= last else { return nil }
-        return places[start.distance(to: slot)]
+        return slots[start.distance(to: slot)]
+    }
+
+    func chosenEntry(at slot: Slot) -> Entry {
+        guard let entry = self[slot] else { violated("slot \(slot) is chosen and not applied, so it is in memory") }
+        return entry
+    }
+
+    /// All entries from `first` on. There may be gaps between them.
+    func rows(from first: Slot) -> [SlottedEntry] {
+        stride(from: first, through: last, by: 1).compactMap { slot in self[slot].map { SlottedEntry(slot: slot, entry: $0) } }
     }
 
     mutating func store(_ entry: Entry, at slot: Slot) {
-        invariant(slot >= start, "an entry that was given up is not stored again")
-        while last < slot { places.append(nil) }
+        invariant(slot >= start, "a dropped entry is not stored again")
+        while last < slot { slots.append(nil) }
         let index = start.distance(to: slot)
-        byteCount += entry.byteCount - (places[index]?.byteCount ?? 0)
-        places[index] = entry
+        byteCount += entry.byteCount - (slots[index]?.byteCount ?? 0)
+        slots[index] = entry
     }
 
     mutating func dropFirst() {
-        byteCount -= places.removeFirst()?.byteCount ?? 0
+        byteCount -= slots.removeFirst()?.byteCount ?? 0
         start = start.next
     }
 
     mutating func drop(before slot: Slot) {
-        while start < slot, !places.isEmpty { dropFirst() }
+        while start < slot, !slots.isEmpty { dropFirst() }
         start = max(start, slot)
     }
 

@@ -1,11 +1,11 @@
-/// How long to wait for an answer before asking again. It adapts to the link. A slow link is not a lossy one, and a message that is resent
-/// too early delays those that are already on their way.
+/// How long to wait for an answer before a retry. It adapts to the link. A slow link is not a lossy one, and a message that is resent
+/// too early delays those that are already in flight.
 struct RetryTimeout: Hashable, Sendable {
     private let least: TimeSpan
     private let most: TimeSpan
     private(set) var span: TimeSpan
     private var isRepeated = false
-    /// What the last measured answer suggests, without the doublings that followed. Nil before the first one.
+    /// What the last measured answer suggests, without later backoff. Nil before the first one.
     private(set) var measured: TimeSpan?
 
     init(least: TimeSpan, most: TimeSpan) {
@@ -20,8 +20,7 @@ struct RetryTimeout: Hashable, Sendable {
         isRepeated = true
     }
 
-    /// Measures the answer only if the request was sent once. With several copies, nobody could tell which one the answer is to (Karn and
-    /// Partridge, 1987).
+    /// Measures the answer only if the request was sent once. An answer to a retry is ambiguous (Karn and Partridge, 1987).
     mutating func answered(after time: TimeSpan) {
         if !isRepeated {
             span = min(max(time * 4, least), most)

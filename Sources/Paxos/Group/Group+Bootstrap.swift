@@ -1,0 +1,109 @@
+/// Sends and handles introductions, and stores the stages that `Bootstrap` decides on.
+extension Group {
+    /// Adopts a new cluster file, as a restart would. The log still decides which replicas vote.
+    package mutating func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
+        self.preferredLeader = preferredLeader
+        guard bootstrap.use(firstMembers: firstMembers, otherNodes: otherNodes) else { return }
+        nextIntroduction = .zero
+        peers.include(firstMembers)
+    }
+
+    mutating func tickBootstrap(_ now: Instant, _ output: inout Output) {
+        guard now >= nextIntroduction else { return }
+        let longest = settings.introductionInterval * 10
+        // Retries back off, since those of a thousand groups would slow a peer that is still starting. That peer introduces itself anyway.
+        let backOff = stage != .notMember ? min((now - election.startupEndsAt) / 2, longest) : catchUp.snapshot == nil ? longest : .zero
+        nextIntroduction = now + max(backOff, settings.introductionInterval)
+        for node in bootstrap.recipients { introduce(to: node, wantsAnswer: true, &output) }
+        // A node may get a replica later, and lead.
+        guard stage != .notMember else { return bootstrap.forgetNodesWithoutReplica() }
+        // A group of one has no peer whose introduction would advance it.
+        advanceBootstrap(now, &output)
+        bootstrap.reportMissing(&output)
+    }
+
+    mutating func hasNoReplica(_ node: NodeID, _ now: Instant, _ output: inout Output) {
+        if !isBootstrapped, bootstrap.note(withoutReplica: node), stage == .bootstrapping { advanceBootstrap(now, &output) }
+    }
+
+    func introduce(to node: NodeID, wantsAnswer: Bool, _ output: inout Output) {
+        // A replica announces its stage only once that is durable (see `Claim.enter`).
+        guard !durability.isStagePending else { return }
+        let members: [Configuration.Member] =
+            switch stage {
+            case .bootstrapping: bootstrap.known
+            case .ready: bootstrap.membership.genesis
+            case .bootstrapped: chosen.activeMembers
+            case .notMember: []
+            }
+        let message = Introduction(
+            stage: stage, members: members, origin: bootstrap.origin, supportedLevel: settings.supportedLevel,
+            recollection: peers.recollection(of: node), wantsAnswer: wantsAnswer)
+        send(.introduction(message), to: node, &output)
+    }
+
+    mutating func handle(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) {
+        if message.wantsAnswer { introduce(to: envelope.from.node, wantsAnswer: false, &output) }
+        if isBootstrapped, message.stage == .bootstrapped { return checkMembership(against: message.members, in: envelope, now, &output) }
+        switch bootstrap.receive(message, from: envelope.from, &output) {
+        case .advance: advanceBootstrap(now, &output)
+        case .enter(let stage, let genesis): enter(stage, genesis: genesis, now, &output)
+        case .leave(let reason): loseMembership(reason, now, &output)
+        case .join: join(askingFirst: envelope.from.node, now)
+        case nil: break
+        }
+    }
+
+    /// Learns from a peer with a newer configuration whether this replica is still a member.
+    private mutating func checkMembership(
+        against members: [Configuration.Member], in envelope: Envelope, _ now: Instant, _ output: inout Output
+    ) {
+        // No leader tells a former member what is chosen. It has asked for votes, and this is the answer.
+        let isFormer =
+            envelope.configuration == chosen.newest?.number && chosen.newest?.member(identity.node) == nil && election.leader == nil
+            && chosen.isMember(identity.life)
+        guard envelope.configuration > chosen.newest?.number ?? 0 || isFormer else { return }
+        let own = members.first { $0.node == identity.node }
+        // Former members must not dismiss each other, since the current ones may still need their slots.
+        if own == nil, !members.contains(where: { $0.life == envelope.from.life }) { return }
+        guard own?.life == identity.life else { return loseMembership(.reported(by: envelope.from.node, naming: own), now, &output) }
+        // The configuration names this life, so it belongs to this replica's own group.
+        peers.include(newer: Configuration(number: envelope.configuration, members: members))
+    }
+
+    private mutating func advanceBootstrap(_ now: Instant, _ output: inout Output) {
+        guard let next = bootstrap.nextStage(isStagePending: durability.isStagePending, &output) else { return }
+        enter(next.stage, genesis: next.genesis, now, &output)
+    }
+
+    mutating func enter(_ stage: Stage, genesis: [Configuration.Member], reporter: NodeID? = nil, _ now: Instant, _ output: inout Output) {
+        bootstrap.membership = Membership(stage: stage, genesis: genesis, reporter: reporter)
+        let first =
+            stage == .bootstrapped ? [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: genesis))] : []
+        for configuration in first { chosen.add(configuration) }
+        write(membership: bootstrap.membership, configurations: first, now, &output)
+        durability.hold(.enter(stage))
+    }
+
+    mutating func stageIsDurable(_ stage: Stage, _ now: Instant, _ output: inout Output) {
+        nextIntroduction = now
+        if stage == .ready { advanceBootstrap(now, &output) }
+        if stage == .bootstrapped {
+            election.reset(at: now)
+            output.notices.append(.groupBootstrapped)
+        }
+        // The peers need not wait for the next retry. This is not marked as an answer, since some of them may not have sent anything yet.
+        for node in bootstrap.firstPeers { introduce(to: node, wantsAnswer: true, &output) }
+    }
+
+    /// Stops voting for good. This replica's promises are gone, and only its replacement by the group makes it safe again.
+    mutating func loseMembership(_ reason: NonMemberReason, _ now: Instant, _ output: inout Output) {
+        guard stage != .notMember else { return }
+        leadership = nil
+        candidacy = nil
+        catchUp.cancelFetch()
+        if case .notNamed = reason { bootstrap.isExcluded = true }
+        enter(.notMember, genesis: bootstrap.membership.genesis, reporter: reason.reporter, now, &output)
+        output.notices.append(.isNotMember(reason))
+    }
+}

@@ -1,0 +1,179 @@
+/// The members that an operator has requested. The request expires soon, since the operator may change their mind. `decree apply` repeats it
+/// until the group has these members.
+struct MemberRequest: Hashable, Sendable {
+    /// Ascending.
+    let nodes: [NodeID]
+    let expiresAt: Instant
+}
+
+/// Changes the members and the feature level through the log, one change at a time. A newcomer joins as a learner, and votes once it has
+/// caught up (docs/protocol.md, "Replacing a member" and "Changing members").
+extension Group {
+    /// Whether a configuration or settings entry is not chosen yet, or a configuration does not govern all open slots yet. The two kinds
+    /// exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
+    private var isChangeUnderWay: Bool {
+        isConfigurationPending
+            || log.rows(from: chosenUpTo.next).contains { row in
+                switch row.entry.content {
+                case .configuration, .settings: true
+                case .noOperation, .command: false
+                }
+            }
+    }
+
+    /// Continues a change that this leader or an earlier one has begun.
+    mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {
+        guard let current = leadership, current.isStable, proposalRoom > 0, let newest = chosen.configurations.last else { return }
+        if isConfigurationPending {
+            return fillWindow(after: current.last, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
+        }
+        // A former member learns of its removal from the log, so the leader serves it until it falls silent.
+        if current.followers.contains(where: { !chosen.isMember($0.life) }) {
+            leadership?.followers = current.followers.filter {
+                chosen.isMember($0.life) || current.silence(of: $0, at: now) <= settings.peerTimeout
+            }
+        }
+        if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
+        guard let learner = newest.configuration.nextLearner, hasCaughtUp(learner, now), !isChangeUnderWay else { return }
+        output.notices.append(.promotes(learner.node))
+        propose([.configuration(newest.configuration.next(with: Configuration.Member(learner.life)))], now, &output)
+    }
+
+    /// Proposes no-operations, so that a configuration governs soon even without writes.
+    private mutating func fillWindow(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
+        // Too many at once would leave slow nodes no time for heartbeats.
+        let count = min(last.distance(to: end), proposalRoom, settings.fillingEntriesMax - chosenUpTo.distance(to: last))
+        propose(Array(repeating: .noOperation, count: max(0, count)), now, &output)
+    }
+
+    /// Raises the feature level once every member has said that it supports a higher one.
+    mutating func tickLevel(_ now: Instant, _ output: inout Output) {
+        guard leadership?.isStable == true, let target = leadership?.levelSupportedByAll(at: now, settings), target > level,
+            !isChangeUnderWay, proposalRoom > 0
+        else { return }
+        output.notices.append(.raisesLevel(target))
+        propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
+    }
+
+    // MARK: Replacing a member
+
+    mutating func proposeReplacement(of node: NodeID, _ now: Instant, _ output: inout Output) -> ReplacementAnswer {
+        guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
+        guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
+        guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
+        // A group that began with witnesses may have lost a member before it could raise its level.
+        let supported = hasWitnesses ? max(level, .replicatedSettings) : level
+        guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
+        if newcomer.life.incarnation.isWitness, supported < .replicatedSettings { return .refused(.levelIsTooLow) }
+        // The lost life loses its vote at once. Otherwise no replica could make up for that vote while the learner catches up.
+        let next = newest.next(with: Configuration.Member(newcomer.life, isVoter: false))
+        // Every quorum has to hold a full replica, both while the newcomer learns and once it votes.
+        guard !next.members.hasWitnessQuorum, !next.members.filter(\.isVoter).hasWitnessQuorum else { return .refused(.tooManyWitnesses) }
+        // This keeps a live member from being replaced by mistake. Silence does not prove that it is dead, and safety does not depend on it.
+        guard current.silence(of: current.follower(at: node), at: now) > settings.peerTimeout else { return .refused(.mayBeAlive) }
+        guard !isChangeUnderWay else { return .refused(.changeUnderWay) }
+        guard proposalRoom > 0 else { return .refused(.hasNoRoom) }
+        propose([.configuration(next)], now, &output)
+        return .proposed(newcomer.life.incarnation)
+    }
+
+    // MARK: Changing members
+
+    mutating func requestMembers(_ nodes: [NodeID], _ now: Instant, _ output: inout Output) {
+        let refusal = refusal(ofMembers: nodes)
+        if refusal == nil {
+            memberRequest = MemberRequest(nodes: nodes, expiresAt: now + settings.memberRequestTimeout)
+            tickConfiguration(now, &output)
+        }
+        output.notices.append(.membersWanted(nodes, refusal))
+    }
+
+    private func refusal(ofMembers nodes: [NodeID]) -> ReplacementRefusal? {
+        guard leadership?.isStable == true, let newest = chosen.newest else { return .doesNotLead }
+        guard level >= .replicatedSettings else { return .levelIsTooLow }
+        let missing = nodes.filter { newest.member($0) == nil }
+        let newcomers = missing.compactMap { peers.newcomer(at: $0) }
+        guard newcomers.count == missing.count else { return .hasNoNewcomer }
+        let members = nodes.compactMap(newest.member) + newcomers.map { Configuration.Member($0.life) }
+        guard !members.hasWitnessQuorum else { return .tooManyWitnesses }
+        return newcomers.contains { $0.level < level } ? .isTooOld(for: level) : nil
+    }
+
+    /// Adds the newcomers as learners. Once they have caught up, one configuration makes them voters and removes the unwanted members.
+    private mutating func changeMembers(to nodes: [NodeID], _ now: Instant, _ output: inout Output) {
+        guard let newest = chosen.newest, !isChangeUnderWay else { return }
+        // A learner's directory may have been deleted before the leader added it. It would never catch up, so its successor replaces it.
+        for learner in newest.members where !learner.isVoter && nodes.contains(learner.node) {
+            if case .proposed = proposeReplacement(of: learner.node, now, &output) { return }
+        }
+        let newcomers = nodes.filter { newest.member($0) == nil }.compactMap { peers.newcomer(at: $0) }
+        // The level may have risen since the request was accepted.
+        guard newcomers.allSatisfy({ $0.level >= level }) else { return }
+        let learners = newcomers.map { Configuration.Member($0.life, isVoter: false) }
+        guard learners.isEmpty else { return propose(members: newest.members + learners, after: newest, now, &output) }
+        let wanted = newest.members.filter { nodes.contains($0.node) }
+        guard wanted.count == nodes.count, wanted.allSatisfy({ $0.isVoter || hasCaughtUp($0, now) }) else { return }
+        // The group would stop if most of its new members were down.
+        guard wanted.count(where: { isUp($0, now) }) > wanted.count / 2 else { return }
+        // A new witness lacks the older slots. So no full replica may still need them from the members that leave.
+        if wanted.contains(where: \.isWitness), wanted.hasWitnessQuorum || wanted.contains(where: { !$0.isWitness && !isUp($0, now) }) {
+            return
+        }
+        var next = wanted.map { Configuration.Member($0.life) }
+        if !nodes.contains(identity.node) {
+            // A leader does not remove itself. It hands over to a remaining member, as soon as one of them is a voter.
+            if let target = wanted.first(where: { $0.isVoter && !$0.isWitness && isUp($0, now) }) {
+                return beginHandover(to: target.node, now, &output)
+            }
+            next.append(Configuration.Member(identity.life))
+        }
+        let isDone = next.count == newest.members.count && newest.members.allSatisfy(\.isVoter)
+        if isDone { memberRequest = nil } else { propose(members: next, after: newest, now, &output) }
+    }
+
+    private mutating func propose(members: [Configuration.Member], after newest: Configuration, _ now: Instant, _ output: inout Output) {
+        let members = members.sorted { $0.node < $1.node }
+        output.notices.append(.changesMembers(members))
+        propose([.configuration(Configuration(number: newest.number + 1, members: members))], now, &output)
+    }
+
+    private func isUp(_ member: Configuration.Member, _ now: Instant) -> Bool {
+        member.life == identity.life || leadership?.followers.contains { $0.life == member.life && $0.keepsUp(at: now, settings) } ?? false
+    }
+
+    private func hasCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {
+        guard let leadership, let follower = leadership.followers.first(where: { $0.life == learner.life }) else { return false }
+        return follower.keepsUp(at: now, settings) && follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8
+    }
+
+    // MARK: Being removed
+
+    /// When a learner without leader contact asks whether it is still a member. A voter finds out by asking for votes.
+    var membershipCheckDueAt: Instant {
+        guard leadership == nil, !isVoter, chosen.isMember(identity.life) else { return .distantFuture }
+        return election.contactAt + settings.peerTimeout
+    }
+
+    mutating func tickMembershipCheck(_ now: Instant, _ output: inout Output) {
+        guard now >= membershipCheckDueAt else { return }
+        election.extend(from: now)
+        election.forgetLeader()
+        for life in otherLives { introduce(to: life.node, wantsAnswer: true, &output) }
+    }
+
+    /// Whether this replica knows that the group has removed it, and no longer needs its files.
+    package var isDispensable: Bool {
+        guard olderCopyReporter == nil else { return false }
+        return isBootstrapped ? !chosen.isMember(identity.life) && chosen.newest?.member(identity.node) == nil : bootstrap.isExcluded
+    }
+}
+
+extension Configuration {
+    /// The first learner whose vote leaves a full replica in every quorum.
+    fileprivate var nextLearner: Member? { members.first { !$0.isVoter && !(members.filter(\.isVoter) + [$0]).hasWitnessQuorum } }
+
+    /// The next configuration, in which this member replaces the current one of its node.
+    fileprivate func next(with member: Member) -> Configuration {
+        Configuration(number: number + 1, members: members.map { $0.node == member.node ? member : $0 })
+    }
+}

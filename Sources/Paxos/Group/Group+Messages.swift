@@ -1,0 +1,114 @@
+/// Sends messages, decides which received ones count, and runs the `Handshake`.
+extension Group {
+    func send(_ message: ImmediateMessage, to node: NodeID, _ output: inout Output) { transmit(message.message, to: node, &output) }
+
+    /// The only way to send `prepare`, `promise` and `accepted`. It takes the claim whose write has been synced.
+    func send(_ message: Message, restingOn durable: DurableClaim, to node: NodeID, _ output: inout Output) {
+        invariant(durable.claim.covers(message), "a message that rests on a write leaves with that write's claim")
+        transmit(message, to: node, &output)
+    }
+
+    private func transmit(_ message: Message, to node: NodeID, _ output: inout Output) {
+        let peer = peers[node]
+        let receiver = ReplicaIdentity(node: node, incarnation: peer?.incarnation ?? .unknown, boot: peer?.boot ?? .unknown)
+        output.messages.append(Envelope(from: identity, to: receiver, configuration: chosen.newest?.number ?? 0, message: message))
+    }
+
+    /// Whether an envelope is addressed to this life and start of this replica, and the sender's messages count.
+    mutating func admits(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
+        let sender = envelope.from
+        guard envelope.to.node == identity.node, sender.node != identity.node, sender.incarnation != .unknown,
+            !revealsRollback(envelope, now, &output)
+        else { return false }
+        let newest = peers.newerConfiguration ?? chosen.newest
+        let isKnown = chosen.isMember(sender.life) || peers.newerConfiguration?.names(sender.life) ?? false
+        // Open slots may still need a replaced life. Its messages count, but messages to its node stay addressed to the newer life.
+        let hasOtherLife = newest?.member(sender.node).map { $0.incarnation != sender.incarnation } ?? false
+        if case .introduction(let message) = envelope.message {
+            guard hasOtherLife || isBootstrapped && !isKnown else { return admits(message, in: envelope, now, &output) }
+            // A life that still considers itself a member is not a newcomer.
+            if message.stage == .bootstrapping || message.stage == .notMember {
+                peers.note(newcomer: sender, supporting: message.supportedLevel)
+            }
+            return true
+        }
+        let isForMe =
+            (envelope.to.incarnation == .unknown || envelope.to.incarnation == identity.incarnation)
+            && (envelope.to.boot == .unknown && !identity.boot.hasNumber || envelope.to.boot == identity.boot)
+        guard isBootstrapped, isForMe, isKnown, hasOtherLife || peers.admit(sender) else {
+            // The introduction lets the sender address its next messages correctly, and reveals if either replica is no longer a member. An
+            // introduction never gets this correction, so two replicas can't correct each other for ever.
+            introduce(to: sender.node, wantsAnswer: isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output)
+            return false
+        }
+        return hasFinishedHandshake(with: sender.node, now, &output)
+    }
+
+    // MARK: This replica's own start
+
+    /// Whether the sender remembers something of this life that the ledger lacks. This replica then stops voting for good.
+    private mutating func revealsRollback(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
+        guard envelope.to.incarnation == identity.incarnation,
+            let evidence = handshake.rollbackEvidence(in: envelope, promised: promised, chosenUpTo: chosenUpTo, log: log)
+        else { return false }
+        loseMembership(.olderCopy(evidence, rememberedBy: envelope.from.node), now, &output)
+        // This replica handles no other message of this peer, and the node's clients need to know which commands the group takes.
+        if case .introduction(let message) = envelope.message, message.stage == .bootstrapped {
+            bootstrap.learnLevel(of: envelope.from.node, from: message)
+        }
+        return true
+    }
+
+    /// A peer's messages count once that peer has answered the handshake, and all others have answered or timed out.
+    private mutating func hasFinishedHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
+        guard handshake.isRequired else { return true }
+        if level == .first { peers.markAnswered(sender) }
+        guard peers[sender]?.hasAnswered == false else { return handshake.hasFinished(with: peers, at: now) }
+        introduce(to: sender, wantsAnswer: true, &output)
+        return false
+    }
+
+    var handshakeDueAt: Instant { handshake.isRequired && !peers.haveAllAnswered ? nextIntroduction : .distantFuture }
+
+    /// A bootstrapped replica introduces itself until every peer has answered.
+    mutating func tickHandshake(_ now: Instant, _ output: inout Output) {
+        guard now >= handshakeDueAt else { return }
+        peers.removeAll(except: otherLives.map(\.node))
+        nextIntroduction = now + handshake.retryInterval(at: now, settings)
+        for peer in peers.all where !peer.hasAnswered { introduce(to: peer.node, wantsAnswer: true, &output) }
+    }
+
+    // MARK: Peers' starts
+
+    /// Returns false if a member's introduction comes from an earlier start than the remembered one, or from an older copy.
+    private mutating func admits(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
+        let sender = envelope.from
+        // A replica that is not a member yet does not know who the members are.
+        if !isBootstrapped { peers.include([sender.node]) }
+        guard let known = peers[sender.node] else { return false }
+        if envelope.to.boot == identity.boot {
+            if message.recollection != nil || level == .first { peers.markAnswered(sender.node) }
+        } else if handshake.isRequired, !message.wantsAnswer, known.pendingBoot == .unknown {
+            introduce(to: sender.node, wantsAnswer: false, &output)
+        }
+        guard sender.boot.hasNumber || known.boot.hasNumber else { return peers.admit(sender) }
+        let isFirst = known.incarnation != sender.incarnation || known.boot == .unknown
+        if !isFirst, sender.boot == known.boot { return true }
+        // Two starts with the same count belong to two copies of a directory. A start without a number belongs to an older program, which
+        // can't open newer files.
+        guard isFirst || sender.boot > known.boot && sender.boot.count > known.boot.count else {
+            if message.wantsAnswer { introduce(to: sender.node, wantsAnswer: false, &output) }
+            return false
+        }
+        // An answer proves that the peer has seen the remembered start, and that its ledger holds it.
+        if isFirst || !message.wantsAnswer, let memory = peers.beginStoring(sender) {
+            write(peers: [memory], now, &output)
+            durability.hold(.remember(sender))
+        }
+        return true
+    }
+
+    mutating func startIsDurable(_ replica: ReplicaIdentity, _ output: inout Output) {
+        if peers.finishStoring(replica) { introduce(to: replica.node, wantsAnswer: false, &output) }
+    }
+}

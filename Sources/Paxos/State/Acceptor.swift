@@ -1,0 +1,86 @@
+/// The acceptor's state: its promise, and what it has accepted under the newest ballot. It accepts entries in slot order, so the log of a
+/// ballot has no gap, and one number acknowledges all of it.
+struct Acceptor: Hashable, Sendable {
+    private(set) var promised: Ballot
+    /// The newest ballot under which entries were accepted.
+    private(set) var ballot = Ballot.zero
+    /// The first slot that `ballot`'s leader proposed.
+    private(set) var first: Slot
+    /// Every slot from `first` up to here is accepted at `ballot`, or known to be chosen.
+    private(set) var upTo: Slot
+    /// Runs that arrived out of order, ascending by first slot. Bounded by α runs and by `Settings.flightBytesMax`.
+    private(set) var early: [Accept] = []
+    private(set) var earlyBytes = 0
+    /// The chosen index that the heartbeats of `ballot` have announced.
+    private(set) var announced = Slot.none
+    /// The last slot that was dropped on arrival, because this replica or its table was too far behind.
+    private(set) var droppedUpTo = Slot.none
+
+    init(promised: Ballot, chosenUpTo: Slot) {
+        self.promised = promised
+        first = chosenUpTo.next
+        upTo = chosenUpTo
+    }
+
+    /// What this replica may acknowledge once all its writes are synced.
+    var accepted: Acknowledgement { Acknowledgement(ballot: ballot, upTo: upTo) }
+
+    mutating func promise(_ ballot: Ballot) {
+        invariant(ballot > promised, "a promise never moves back")
+        promised = ballot
+    }
+
+    /// Begins to accept at `ballot`. The log may already hold entries accepted at it, from before a restart.
+    mutating func begin(_ ballot: Ballot, first: Slot, chosenUpTo: Slot, in log: Log) {
+        self = Acceptor(promised: promised, chosenUpTo: chosenUpTo)
+        self.ballot = ballot
+        self.first = first
+        skip(to: max(first.previous, chosenUpTo), in: log)
+    }
+
+    /// Counts the chosen slots up to `slot` as accepted, and the entries of this ballot that follow them in the log.
+    mutating func skip(to slot: Slot, in log: Log) {
+        upTo = slot
+        while let entry = log[upTo.next], entry.ballot == ballot { upTo = upTo.next }
+    }
+
+    /// Stores the run's new entries in the log, and appends them to `accepted`.
+    mutating func accept(_ message: Accept, into log: inout Log, _ accepted: inout [SlottedEntry]) {
+        invariant(message.ballot == promised, "nothing is accepted below the promise")
+        for (offset, entry) in message.entries.enumerated() {
+            let slot = message.first.advanced(by: offset)
+            guard slot > upTo else { continue }
+            invariant(slot == upTo.next, "the log of a ballot has no gap")
+            invariant(entry.ballot == message.ballot, "an entry is accepted at the ballot that proposes it")
+            upTo = slot
+            log.store(entry, at: slot)
+            accepted.append(SlottedEntry(slot: slot, entry: entry))
+        }
+    }
+
+    /// Accepts the buffered runs whose gap has closed.
+    mutating func acceptEarly(into log: inout Log, _ accepted: inout [SlottedEntry]) {
+        while let message = early.first, message.first <= upTo.next {
+            earlyBytes -= early.removeFirst().entries.byteCount
+            accept(message, into: &log, &accepted)
+        }
+    }
+
+    /// A leader accepts its own proposals without a message.
+    mutating func acceptOwn(_ entries: [SlottedEntry], into log: inout Log) {
+        for row in entries { log.store(row.entry, at: row.slot) }
+        upTo = entries.last?.slot ?? upTo
+    }
+
+    mutating func bufferEarly(_ message: Accept, _ settings: Settings) {
+        let bytes = message.entries.byteCount
+        guard earlyBytes + bytes <= settings.flightBytesMax, early.count < settings.alpha,
+            !early.contains(where: { $0.first == message.first && $0.entries.count >= message.entries.count })
+        else { return }
+        early.insert(message, at: early.firstIndex { $0.first > message.first } ?? early.count)
+        earlyBytes += bytes
+    }
+
+    mutating func drop(upTo slot: Slot) { droppedUpTo = max(droppedUpTo, slot) }
+    mutating func note(announced slot: Slot) { announced = max(announced, slot) }
+}

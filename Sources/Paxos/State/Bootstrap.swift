@@ -1,0 +1,152 @@
+/// The replica's stage in the group's bootstrap, which happens once (docs/protocol.md, "Bootstrap").
+///
+/// The stages are bootstrapping → ready (this replica has stored the incarnations of all first members) → bootstrapped (all confirm that
+/// they stored the same ones). A replica does not vote before that. If the group knows it under another incarnation, it is not a member:
+/// its ledger is gone, and its promises with it.
+struct Bootstrap: Hashable, Sendable {
+    /// What the group has to do about an introduction.
+    enum Action {
+        /// Ask `nextStage`.
+        case advance
+        case enter(Stage, genesis: [Configuration.Member])
+        case leave(NonMemberReason)
+        /// The group has added this life as a learner.
+        case join
+    }
+
+    private let identity: ReplicaIdentity
+    let origin: Origin
+    /// What the ledger holds, or will hold once its writes are synced.
+    var membership: Membership
+    /// The first members' nodes, from the cluster file. Ascending.
+    private var firstMembers: [NodeID]
+    /// The cluster's other nodes. They may have replicas of an existing group, and a second group must not form beside it.
+    private var otherNodes: [NodeID]
+    /// The first members whose incarnations are known so far, ascending by node.
+    private(set) var known: [Configuration.Member]
+    /// The nodes that have stored the same first members.
+    private var confirmed: [NodeID] = []
+    /// The nodes that the last `waitingFor` notice named.
+    private(set) var missing: [NodeID] = []
+    private var withOtherOrigin: [NodeID] = []
+    private var withoutReplica: [NodeID] = []
+    /// The levels that the members' programs support, as they have told this non-member.
+    private var levels: [NodeID: FeatureLevel] = [:]
+    /// A first member has said that it is not a member. So the group exists already, perhaps on other nodes only.
+    private var groupExists = false
+    private var hasReportedWitnesses = false
+    /// A member has said that the group's configuration does not include this node.
+    var isExcluded = false
+
+    init(identity: ReplicaIdentity, origin: Origin, membership: Membership, firstMembers: [NodeID], otherNodes: [NodeID]) {
+        self.identity = identity
+        self.origin = origin
+        self.membership = membership
+        self.firstMembers = firstMembers.sorted()
+        self.otherNodes = otherNodes.filter { $0 != identity.node }
+        known = membership.genesis.isEmpty ? [Configuration.Member(identity.life)] : membership.genesis
+    }
+
+    var stage: Stage { membership.stage }
+    var firstPeers: [NodeID] { firstMembers.filter { $0 != identity.node } }
+    var lowestMemberLevel: FeatureLevel { levels.values.min() ?? .first }
+
+    /// The nodes to send introductions to.
+    var recipients: [NodeID] { firstPeers + (asksAllNodes ? otherNodes.filter { !withoutReplica.contains($0) } : []) }
+
+    /// The cluster file may assign an existing group to new nodes only, which would then bootstrap a second group. So the lowest first
+    /// member also asks all other nodes. That suffices, since no group is bootstrapped without it.
+    private var asksAllNodes: Bool {
+        stage == .notMember || groupExists || !firstMembers.contains(identity.node)
+            || stage == .bootstrapping && identity.node == firstMembers.first
+    }
+
+    /// Whether every node that this replica has to ask has said that it has no replica.
+    private var isFirstGroup: Bool { !asksAllNodes || otherNodes.allSatisfy(withoutReplica.contains) }
+
+    /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
+    mutating func use(firstMembers: [NodeID], otherNodes: [NodeID]) -> Bool {
+        // A ready replica has stored its first members, and counts their confirmations.
+        let first = stage == .ready ? self.firstMembers : firstMembers.sorted()
+        let restarts = stage == .bootstrapping && first != self.firstMembers
+        if restarts { self = Bootstrap(identity: identity, origin: origin, membership: membership, firstMembers: first, otherNodes: []) }
+        self.firstMembers = first
+        self.otherNodes = (firstMembers + otherNodes).filter { $0 != identity.node && !first.contains($0) }
+        return restarts
+    }
+
+    /// The stage that this replica may enter now, if any.
+    mutating func nextStage(isStagePending: Bool, _ output: inout Output) -> (stage: Stage, genesis: [Configuration.Member])? {
+        if stage == .ready, !isStagePending, confirmed.count == firstMembers.count - 1 { return (.bootstrapped, membership.genesis) }
+        guard stage == .bootstrapping, known.map(\.node) == firstMembers, isFirstGroup else { return nil }
+        // Directories that were made under different cluster files may be mostly witnesses.
+        guard known.hasWitnessQuorum else { return (.ready, known) }
+        if !hasReportedWitnesses { output.notices.append(.tooManyWitnesses) }
+        hasReportedWitnesses = true
+        return nil
+    }
+
+    mutating func reportMissing(_ output: inout Output) {
+        let heard = stage == .ready ? confirmed : known.map(\.node) + withoutReplica
+        let awaited = (firstPeers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
+        if awaited != missing, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
+        missing = awaited
+    }
+
+    /// Returns false if that was known.
+    mutating func note(withoutReplica node: NodeID) -> Bool { withoutReplica.appendIfAbsent(node) }
+    mutating func forgetNodesWithoutReplica() { withoutReplica = [] }
+
+    /// A former member's level does not count, since no later message would correct it.
+    mutating func learnLevel(of node: NodeID, from message: Introduction) {
+        let members = message.members.map(\.node)
+        guard members.contains(node) else { return }
+        levels = levels.filter { members.contains($0.key) }
+        levels[node] = message.supportedLevel
+    }
+
+    mutating func receive(_ message: Introduction, from sender: ReplicaIdentity, _ output: inout Output) -> Action? {
+        // An older release would treat a witness as a full replica.
+        guard !identity.incarnation.isWitness || message.supportedLevel >= .replicatedSettings else { return nil }
+        // Only replicas with the same origin bootstrap together. Once a group exists, its log or a snapshot brings what a replica lacks.
+        if stage.isBeforeBootstrap, message.stage.isBeforeBootstrap, message.origin != origin {
+            if withOtherOrigin.appendIfAbsent(sender.node) { output.notices.append(.differsInOrigin(sender.node)) }
+            return nil
+        }
+        let own = message.members.first { $0.node == identity.node }
+        switch (stage, message.stage) {
+        case (.bootstrapping, .notMember), (.ready, .notMember): groupExists = true
+        case (.bootstrapped, _), (.notMember, .bootstrapping), (.notMember, .ready), (.notMember, .notMember), (.ready, .bootstrapping):
+            break
+        case (.notMember, .bootstrapped):
+            isExcluded = own == nil
+            learnLevel(of: sender.node, from: message)
+            // A learner has never voted. A non-member that is named as a voter has forgotten its votes, and must not join.
+            if let own, own.life == identity.life, !own.isVoter { return .join }
+        case (.bootstrapping, .bootstrapped), (.ready, .bootstrapped):
+            guard own?.life == identity.life else { return .leave(.reported(by: sender.node, naming: own)) }
+            // A group is bootstrapped only after all first members were ready. So a ledger that is not has lost its memory.
+            return stage == .ready ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.knowsNothing(ofGroupOf: sender.node))
+        case (.bootstrapping, .bootstrapping):
+            guard firstMembers.contains(sender.node) else { return nil }
+            known = (known.filter { $0.node != sender.node } + [Configuration.Member(sender.life)]).sorted { $0.node < $1.node }
+            return .advance
+        case (.bootstrapping, .ready):
+            guard own?.life == identity.life else { return .leave(.reported(by: sender.node, naming: own)) }
+            if isFirstGroup { return .enter(.ready, genesis: message.members) }
+        case (.ready, .ready):
+            guard message.members == membership.genesis else { return nil }
+            _ = confirmed.appendIfAbsent(sender.node)
+            return .advance
+        }
+        return nil
+    }
+}
+
+extension [NodeID] {
+    fileprivate mutating func appendIfAbsent(_ node: NodeID) -> Bool {
+        guard !contains(node) else { return false }
+        append(node)
+        return true
+    }
+}

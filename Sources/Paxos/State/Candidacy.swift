@@ -1,0 +1,112 @@
+/// An attempt to become leader: a pre-vote, and then phase 1.
+struct Candidacy: Hashable, Sendable {
+    enum Phase: Hashable, Sendable {
+        /// Nothing is durable yet.
+        case preVoting(granted: [Life])
+        /// `durable` is nil until the ballot's write is synced. Only then does the candidate send `prepare`.
+        case preparing(durable: DurableClaim?)
+    }
+
+    let ballot: Ballot
+    private(set) var phase: Phase
+    /// The ballot whose leader released its lease in favour of this candidate.
+    let released: Ballot?
+    /// When the candidacy began, or when a replica that it still waits for last sent a message.
+    private var heardAt: Instant
+    /// When the candidacy began, or when the last part of a promise or of a fetch arrived.
+    private(set) var progressAt: Instant
+    private var askedAt: Instant
+    private let settings: Settings
+    private(set) var promises: [Promised] = []
+
+    /// The parts of one acceptor's promise that have arrived.
+    struct Promised: Hashable, Sendable {
+        let life: Life
+        let parts: UInt16
+        let chosenUpTo: Slot
+        var received: [UInt16]
+        var entries: [SlottedEntry]
+        /// When to ask again for the missing parts, unless another part arrives first.
+        var retryAt: Instant
+        var timeout: TimeSpan
+
+        var isComplete: Bool { received.count == Int(parts) }
+    }
+
+    init(ballot: Ballot, phase: Phase, released: Ballot? = nil, _ settings: Settings, at now: Instant) {
+        self.ballot = ballot
+        self.phase = phase
+        self.released = released
+        self.settings = settings
+        heardAt = now
+        progressAt = now
+        askedAt = now
+    }
+
+    var isPreVoting: Bool { if case .preVoting = phase { true } else { false } }
+
+    /// When the candidate gives up for lack of answers or parts. It waits longer for the write of its own ballot, since a new ballot would
+    /// only queue behind that write.
+    var endsAt: Instant {
+        if case .preparing(nil) = phase { return progressAt + settings.transferTimeout }
+        return min(heardAt + settings.candidacyTimeout, progressAt + settings.transferTimeout)
+    }
+
+    var deadline: Instant { min(endsAt, askedAt + settings.heartbeatInterval * 2) }
+
+    mutating func asked(at now: Instant) { askedAt = now }
+
+    mutating func heard(withProgress: Bool, at now: Instant) {
+        heardAt = now
+        if withProgress { progressAt = now }
+    }
+
+    /// Returns all voters that have granted the pre-vote. Nil if this grant is a duplicate or comes too late.
+    mutating func count(preVoteOf voter: Life) -> [Life]? {
+        guard case .preVoting(let granted) = phase, !granted.contains(voter) else { return nil }
+        phase = .preVoting(granted: granted + [voter])
+        return granted + [voter]
+    }
+
+    mutating func ballotIsDurable(_ durable: DurableClaim, at now: Instant) {
+        phase = .preparing(durable: durable)
+        heardAt = now
+        askedAt = now
+    }
+
+    /// Returns `Prepare.received` for a retry to this acceptor, and doubles its timeout. Nil if no retry is due.
+    mutating func retry(_ life: Life, at now: Instant) -> UInt16? {
+        guard let index = promises.firstIndex(where: { $0.life == life }) else { return 0 }
+        let promise = promises[index]
+        guard !promise.isComplete, now >= promise.retryAt else { return nil }
+        promises[index].timeout = promise.timeout * 2
+        promises[index].retryAt = now + promise.timeout * 2
+        return (0..<promise.parts).first { !promise.received.contains($0) } ?? promise.parts
+    }
+
+    /// Returns false if the part is not new.
+    mutating func add(_ message: Promise, from life: Life, at now: Instant) -> Bool {
+        // Short parts travel by datagram. A missing one was lost, so the candidate may retry at once. An empty part announces long ones.
+        let isLong = message.entries.isEmpty || message.entries.reduce(0) { $0 + $1.entry.byteCount } > settings.promptBytesMax
+        var timeout = isLong ? settings.partTimeout : .zero
+        // An acceptor whose chosen index has moved between two answers restarts its promise. Parts of the two answers must not be mixed.
+        if let index = promises.firstIndex(where: { $0.life == life }) {
+            timeout = max(timeout, promises[index].timeout)
+            promises[index].timeout = timeout
+            if promises[index].parts == message.parts, promises[index].chosenUpTo == message.chosenUpTo {
+                guard !promises[index].received.contains(message.part) else { return false }
+                promises[index].received.append(message.part)
+                promises[index].entries.append(contentsOf: message.entries)
+                promises[index].retryAt = now + timeout
+                return true
+            }
+            guard !promises[index].isComplete else { return false }
+            promises.remove(at: index)
+        }
+        promises.append(
+            Promised(
+                life: life, parts: message.parts, chosenUpTo: message.chosenUpTo, received: [message.part], entries: message.entries,
+                retryAt: now + timeout, timeout: timeout))
+        return true
+    }
+}

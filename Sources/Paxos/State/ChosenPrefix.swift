@@ -1,0 +1,98 @@
+/// The prefix of the log that is known to be chosen, and the configurations and settings that it contains. Slots above it are *open*.
+struct ChosenPrefix: Hashable, Sendable {
+    /// The chosen index. The value of every slot up to here is in the log or was applied. It never decreases.
+    private(set) var upTo: Slot
+    /// The newest stamp at or below `upTo`.
+    private(set) var stamp: Stamp
+    /// Ascending by slot. Empty before the bootstrap.
+    private(set) var configurations: [ChosenConfiguration]
+    /// Ascending by slot. The last ones are in force.
+    private(set) var settings: [ChosenSettings]
+    private(set) var alpha: Int
+    private let supportedLevel: FeatureLevel
+
+    init(state: LedgerState, defaults: Settings) {
+        upTo = state.chosenUpTo
+        stamp = state.stampAtChosen
+        configurations = state.configurations
+        settings = state.settings
+        alpha = state.settings.last?.settings.alpha ?? defaults.alpha
+        supportedLevel = defaults.supportedLevel
+    }
+
+    var level: FeatureLevel { settings.last?.settings.level ?? .first }
+    var newest: Configuration? { configurations.last?.configuration }
+
+    /// The configurations that may govern open slots.
+    var open: ArraySlice<ChosenConfiguration> { configurations.isEmpty ? [] : configurations[index(governing: upTo.next)...] }
+    var hasWitnesses: Bool { open.contains { $0.configuration.members.contains { $0.isWitness } } }
+
+    /// The members of the open configurations, ascending by node. If two name different lives of a node, the newer one counts.
+    var activeMembers: [Configuration.Member] {
+        var members = newest?.members ?? []
+        for older in open.dropLast().reversed() {
+            members += older.configuration.members.filter { member in !members.contains { $0.node == member.node } }
+        }
+        return members.sorted { $0.node < $1.node }
+    }
+
+    func isMember(_ life: Life) -> Bool { open.contains { $0.configuration.names(life) } }
+    func isVoter(_ life: Life) -> Bool { open.contains { $0.configuration.isVoter(life) } }
+
+    /// Whether these lives are a quorum of every configuration that governs open slots.
+    func isQuorum(_ lives: [Life]) -> Bool {
+        open.allSatisfy { open in lives.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
+    }
+
+    /// Slot *s* is governed by the configuration chosen at or below *s − α*. The first configuration governs from slot 1.
+    func governing(_ slot: Slot) -> Configuration { configurations[index(governing: slot)].configuration }
+
+    /// The last slot of the configuration that governs `slot`. Nil if no successor is known.
+    func lastSlot(governedWith slot: Slot) -> Slot? {
+        let next = index(governing: slot) + 1
+        return next < configurations.count ? firstSlot(governedBy: configurations[next]).previous : nil
+    }
+
+    func configurations(above slot: Slot) -> ArraySlice<ChosenConfiguration> { configurations.drop { $0.slot <= slot } }
+
+    /// Extends the prefix by the entry of the next slot.
+    mutating func append(_ entry: Entry) {
+        upTo = upTo.next
+        stamp = max(stamp, entry.stamp)
+        if case .configuration(let configuration) = entry.content { add(ChosenConfiguration(slot: upTo, configuration: configuration)) }
+        if case .settings(let settings) = entry.content { adopt(ChosenSettings(slot: upTo, settings: settings)) }
+    }
+
+    mutating func add(_ chosen: ChosenConfiguration) {
+        invariant(configurations.last.map { $0.slot < chosen.slot } ?? true, "configurations are chosen in slot order")
+        configurations.append(chosen)
+    }
+
+    /// Returns the configurations that it has adopted. A snapshot may lack those that govern only older slots.
+    mutating func install(_ snapshot: InstalledSnapshot) -> [ChosenConfiguration] {
+        upTo = max(upTo, snapshot.appliedUpTo)
+        stamp = max(stamp, snapshot.stamp)
+        for chosen in snapshot.settings { adopt(chosen) }
+        guard let last = snapshot.configurations.last, last.configuration.number >= newest?.number ?? 0 else { return [] }
+        configurations = snapshot.configurations + configurations.filter { $0.slot > last.slot }
+        return snapshot.configurations
+    }
+
+    private mutating func adopt(_ chosen: ChosenSettings) {
+        guard chosen.slot > settings.last?.slot ?? .none else { return }
+        invariant(chosen.settings.level <= supportedLevel, "a level is raised only once every member supports it")
+        settings.append(chosen)
+        alpha = chosen.settings.alpha
+    }
+
+    private func firstSlot(governedBy configuration: ChosenConfiguration) -> Slot {
+        configuration.slot == .none ? Slot(1) : configuration.slot.advanced(by: alpha)
+    }
+
+    private func index(governing slot: Slot) -> Int {
+        guard let index = configurations.lastIndex(where: { firstSlot(governedBy: $0) <= slot }) else {
+            violated("a group that exists has a configuration for every slot")
+        }
+        return index
+    }
+}

@@ -1,0 +1,56 @@
+/// A message that depends on no write, so it may be sent at once.
+enum ImmediateMessage {
+    case introduction(Introduction)
+    case preVote(PreVote)
+    case preVoteReply(PreVoteReply)
+    case rejection(Rejection)
+    /// The ballot is durable since phase 1. The leader's own vote counts separately, once its own write is durable.
+    case accept(Accept)
+    case heartbeat(Heartbeat)
+    /// Reports only what is durable already. The lease that it grants lives in memory, and a restarted replica waits until that must be over.
+    case heartbeatReply(HeartbeatReply)
+    case fetch(Fetch)
+    case chosenEntries(ChosenEntries)
+    case handover(Handover)
+
+    var message: Message {
+        switch self {
+        case .introduction(let message): .introduction(message)
+        case .preVote(let message): .preVote(message)
+        case .preVoteReply(let message): .preVoteReply(message)
+        case .rejection(let message): .rejection(message)
+        case .accept(let message): .accept(message)
+        case .heartbeat(let message): .heartbeat(message)
+        case .heartbeatReply(let message): .heartbeatReply(message)
+        case .fetch(let message): .fetch(message)
+        case .chosenEntries(let message): .chosenEntries(message)
+        case .handover(let message): .handover(message)
+        }
+    }
+}
+
+/// A statement that is true only once a write is durable.
+enum Claim: Hashable, Sendable {
+    /// This replica is a candidate under this ballot, and never uses the ballot again.
+    case prepare(Ballot)
+    /// This replica promises the candidate's ballot.
+    case promise(Ballot, to: NodeID, from: Slot)
+    /// This replica has accepted everything up to here.
+    case accept(Acknowledgement)
+    /// This replica has stored these fetched entries as chosen.
+    case store(from: Slot, upTo: Slot)
+    /// The ledger holds the rows of every slot up to here. They were known to be chosen when a new ballot began.
+    case choose(upTo: Slot)
+    case enter(Stage)
+    /// This replica remembers a peer's start, and may address messages to it.
+    case remember(ReplicaIdentity)
+
+    func covers(_ message: Message) -> Bool {
+        switch (message, self) {
+        case (.prepare(let message), .prepare(let ballot)): message.ballot == ballot
+        case (.promise(let message), .promise(let ballot, _, _)): message.ballot == ballot
+        case (.accepted(let message), .accept(let acknowledgement)): message.acknowledgement == acknowledgement
+        default: false
+        }
+    }
+}

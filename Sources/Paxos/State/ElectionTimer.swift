@@ -1,0 +1,52 @@
+/// Tracks leader contact, and decides when this replica may campaign or grant a pre-vote.
+struct ElectionTimer: Hashable, Sendable {
+    /// When a leader last sent a message, or an election began. The election timeout counts from here.
+    private(set) var contactAt: Instant
+    private(set) var leader: NodeID?
+    private(set) var leaderBallot = Ballot.zero
+    /// This replica grants no pre-vote before this moment, since a live leader may not have contacted this process yet.
+    let startupEndsAt: Instant
+    /// This replica lets others campaign first until this moment.
+    private var backsOffUntil: Instant
+    /// The highest round seen in any message, promised or not.
+    private var highestRound: UInt64 = 0
+    /// The source of jitter. Each tick brings a new one.
+    var random: UInt64
+
+    init(aloneSince: Instant, isPreferred: Bool, random: UInt64, _ settings: Settings, at now: Instant) {
+        // A process that took long to start may campaign at once. A live leader and its followers refuse it anyway.
+        contactAt = max(aloneSince, now - settings.electionTimeout)
+        startupEndsAt = now + settings.heartbeatInterval * 2
+        // If all nodes start together, the preferred leader campaigns first. That saves a handover.
+        backsOffUntil = isPreferred ? .zero : startupEndsAt
+        self.random = random
+    }
+
+    func campaignsAt(notBefore grantEnd: Instant, _ settings: Settings) -> Instant {
+        let jitter = TimeSpan(nanoseconds: Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
+        return max(contactAt + settings.electionTimeout, grantEnd, backsOffUntil) + jitter
+    }
+
+    func hasExpired(at now: Instant, _ settings: Settings) -> Bool { now >= contactAt + settings.electionTimeout }
+    func nextBallot(above promised: Ballot, of node: NodeID) -> Ballot { Ballot(round: max(promised.round, highestRound) + 1, node: node) }
+
+    /// Restarts the timeout. Without further arguments, no leader is known from now on.
+    mutating func reset(at now: Instant, leader: NodeID? = nil, ballot: Ballot = .zero) {
+        contactAt = now
+        self.leader = leader
+        leaderBallot = ballot
+    }
+
+    /// Restarts the timeout, and keeps the known leader.
+    mutating func extend(from now: Instant) { contactAt = now }
+    mutating func forgetLeader() { leader = nil }
+    mutating func observe(_ ballot: Ballot) { highestRound = max(highestRound, ballot.round) }
+    mutating func backOff(until end: Instant) { backsOffUntil = end }
+
+    /// The node limits how many of its replicas campaign at once. A refused replica retries less often the longer it has waited. The jitter
+    /// spreads the retries, so that the node's capacity is not idle between them.
+    mutating func backOffAfterRefusal(at now: Instant, _ settings: Settings) {
+        let longest = min((now - contactAt) / 4, settings.electionTimeout * 3)
+        backsOffUntil = now + (longest - longest / 64 * Int64(random % 64))
+    }
+}

@@ -1,0 +1,104 @@
+/// What a leader knows of one follower, from its heartbeat replies.
+struct Follower: Hashable, Sendable {
+    /// A later life of the same node has acknowledged nothing, so it gets a `Follower` of its own.
+    let life: Life
+    var window: SendWindow
+    /// Whether the follower has accepted the current offer of quiescence.
+    var isQuiescent = false
+    /// The newest `Heartbeat.sentAt` that the follower has echoed. The lease counts from here.
+    private(set) var echoed: Instant?
+    private(set) var repliedAt: Instant?
+    private(set) var appliedUpTo = Slot.none
+    private(set) var storedUpTo = Slot.none
+    private(set) var hasRoom = true
+    private(set) var supportedLevel = FeatureLevel.first
+    /// The last `HeartbeatReply.reach`. 0 if the follower never reported one.
+    private(set) var reach = 0
+    /// Since when the follower has reached more voters than the leader.
+    private(set) var reachesMoreSince: Instant?
+    /// Since when the follower has kept up.
+    private(set) var currentSince: Instant?
+    /// What the leader had applied at `markedAt`.
+    private var mark = Slot.none
+    private var markedAt = Instant.zero
+    /// The follower's newest probe, and the boot on whose clock it was read.
+    private var probe: Instant?
+    private var probeBoot = Boot.unknown
+    /// A probe that waits for a quorum to confirm leadership after its arrival at `waitingSince`. Newer probes do not replace it, or else
+    /// a leader without a lease would never answer one.
+    private var waitingProbe: Instant?
+    private var waitingSince = Instant.zero
+
+    init(life: Life, window: SendWindow) {
+        self.life = life
+        self.window = window
+    }
+
+    var node: NodeID { life.node }
+    var acknowledged: Slot { window.acknowledged }
+
+    func hasReplied(within span: TimeSpan, at now: Instant) -> Bool { repliedAt.map { now - $0 <= span } ?? false }
+
+    /// Whether the follower has replied under this ballot, and then stopped.
+    func hasGoneSilent(at now: Instant, _ settings: Settings) -> Bool {
+        repliedAt != nil && !hasReplied(within: settings.peerTimeout, at: now)
+    }
+
+    /// Whether the follower is fit to lead or to vote: it has kept up for a while, and has replied just now.
+    func keepsUp(at now: Instant, _ settings: Settings) -> Bool {
+        guard let currentSince else { return false }
+        return now - currentSince >= settings.handoverSteadiness && hasReplied(within: settings.heartbeatInterval * 4, at: now)
+    }
+
+    /// - Parameter boot: the follower's current start.
+    mutating func record(_ reply: HeartbeatReply, boot: Boot, _ settings: Settings, at now: Instant) {
+        if hasGoneSilent(at: now, settings) { currentSince = nil }
+        echoed = max(echoed ?? reply.sentAt, reply.sentAt)
+        repliedAt = now
+        appliedUpTo = max(appliedUpTo, reply.appliedUpTo)
+        storedUpTo = reply.storedUpTo ?? .none
+        hasRoom = reply.hasRoom
+        supportedLevel = reply.supportedLevel
+        // Version 3 of the wire protocol does not carry the reach. The last known one stays valid.
+        if reply.reach > 0 { reach = Int(reply.reach) }
+        // A reboot of the follower's machine resets its clock, so probes of two boots are not comparable.
+        if probeBoot != boot {
+            probe = nil
+            waitingProbe = nil
+            probeBoot = boot
+        }
+        probe = max(probe ?? reply.probe, reply.probe)
+        if waitingProbe == nil {
+            waitingProbe = reply.probe
+            waitingSince = now
+        }
+    }
+
+    /// A follower keeps up if it has applied what the leader had applied half a `handoverSteadiness` earlier. One whose ledger or table
+    /// stalls does not, however few entries it lacks. Otherwise leadership could move to a replica that can't answer.
+    mutating func compare(leaderApplied: Slot, leaderReach: Int, _ settings: Settings, at now: Instant) {
+        reachesMoreSince = reach > leaderReach ? reachesMoreSince ?? now : nil
+        if appliedUpTo.distance(to: leaderApplied) > settings.alpha {
+            currentSince = nil
+        } else if now - markedAt >= settings.handoverSteadiness / 2 {
+            currentSince = appliedUpTo >= mark ? currentSince ?? now : nil
+            mark = leaderApplied
+            markedAt = now
+        }
+    }
+
+    /// The probe that the next heartbeat may answer: the newest under a lease, else one that arrived before `confirmedAt`.
+    mutating func answerProbe(of boot: Boot?, confirmedAt: Instant?, holdsLease: Bool) -> Instant? {
+        let isConfirmed = confirmedAt.map { $0 >= waitingSince } ?? false
+        defer { if isConfirmed { waitingProbe = nil } }
+        guard probeBoot == boot else { return nil }
+        return holdsLease ? probe : isConfirmed ? waitingProbe : nil
+    }
+
+    /// Records a reply to the node's heartbeat, which stands in for those of a quiescent group.
+    mutating func renew(echoed: Instant, repliedAt: Instant) {
+        self.echoed = echoed
+        self.repliedAt = repliedAt
+    }
+    mutating func forgetEcho() { echoed = nil }
+}

@@ -1,0 +1,44 @@
+/// Detects that a directory was restored from an older copy (docs/protocol.md, "Rollback evidence").
+///
+/// A replica stores a peer's start durably before it addresses a message to it, and handles only messages addressed to its own current
+/// start. So every replica that has exchanged a vote with a start remembers that start. It replaces the start with a later one only after
+/// the peer has answered a message addressed to the old one. An older copy does not know the old start, and stops voting.
+struct Handshake: Hashable, Sendable {
+    private let boot: Boot
+    /// The starts of this incarnation that the ledger holds.
+    private let starts: [Boot]
+    /// The handshake stops waiting for silent peers at this moment, when all leases of an earlier start have expired.
+    private let timesOutAt: Instant
+
+    init(state: LedgerState, timesOutAt: Instant) {
+        boot = state.identity.boot
+        starts = state.starts
+        self.timesOutAt = timesOutAt
+    }
+
+    /// Release 0.1.0 draws no random number for a start, and accepts its peers' starts without a handshake.
+    var isRequired: Bool { boot.hasNumber }
+
+    /// Whether every peer has said what it remembers of this replica, or the wait has timed out.
+    func hasFinished(with peers: Peers, at now: Instant) -> Bool { now >= timesOutAt || peers.haveAllAnswered }
+
+    func retryInterval(at now: Instant, _ settings: Settings) -> TimeSpan { settings.introductionInterval * (now < timesOutAt ? 1 : 10) }
+
+    /// What the sender remembers of this incarnation and the ledger lacks, if anything.
+    func rollbackEvidence(in envelope: Envelope, promised: Ballot, chosenUpTo: Slot, log: Log) -> RollbackEvidence? {
+        let addressed = envelope.to.boot
+        if addressed != boot, addressed != .unknown, !hasStarted(as: addressed) { return .start(addressed) }
+        guard case .introduction(let message) = envelope.message, let recollection = message.recollection else { return nil }
+        if recollection.promised > promised { return .ballot(recollection.promised) }
+        // Only an entry of a higher ballot overwrites an accepted one, and only chosen slots are compacted.
+        let acknowledged = recollection.acknowledgement
+        let isHeld = acknowledged.upTo <= chosenUpTo || log[acknowledged.upTo].map { $0.ballot >= acknowledged.ballot } ?? false
+        return isHeld ? nil : .acknowledgement(acknowledged.upTo)
+    }
+
+    private func hasStarted(as other: Boot) -> Bool {
+        if other.hasNumber { return starts.contains(other) }
+        // Release 0.1.0 counted that start, and drew no number.
+        return other <= boot && !isRequired || starts.contains { !$0.hasNumber && other <= $0 }
+    }
+}

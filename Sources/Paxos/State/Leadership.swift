@@ -1,0 +1,93 @@
+/// A leader's state under one ballot.
+struct Leadership: Hashable, Sendable {
+    let ballot: Ballot
+    /// Replies to heartbeats from before this moment do not count for the lease.
+    private(set) var since: Instant
+    /// The first slot proposed under this ballot.
+    let first: Slot
+    /// See `Recovery.ownEntry`.
+    let ownEntry: Slot?
+    /// The last slot proposed, and its stamp.
+    private(set) var last: Slot
+    private var lastStamp: Stamp
+    /// Whether the table has applied `ownEntry`. From then on the leader may answer reads.
+    private(set) var isReady = false
+    var followers: [Follower]
+    private(set) var nextHeartbeat: Instant
+    private(set) var lastHeartbeat: Instant
+    /// Since when heartbeats offer quiescence. Nothing has been proposed since.
+    private(set) var offersQuiescenceSince: Instant?
+    private(set) var handover: PendingHandover?
+    /// No handover begins before this moment. A handover that times out postpones it.
+    private(set) var handoverNotBefore: Instant
+
+    struct PendingHandover: Hashable, Sendable {
+        let target: NodeID
+        let deadline: Instant
+    }
+
+    init(ballot: Ballot, first: Slot, recovery: Recovery, followers: [Life], _ settings: Settings, at now: Instant) {
+        self.ballot = ballot
+        self.first = first
+        ownEntry = recovery.ownEntry
+        last = first.advanced(by: recovery.entries.count - 1)
+        lastStamp = recovery.stamp
+        since = now
+        nextHeartbeat = now
+        lastHeartbeat = now
+        handoverNotBefore = now + settings.handoverSteadiness
+        self.followers = followers.map { Follower(life: $0, window: SendWindow(first: first, settings, at: now)) }
+    }
+
+    var deadline: Instant { min(handover?.deadline ?? .distantFuture, nextHeartbeat) }
+
+    /// Whether the leader is ready and not handing over. Only then does it change members or settings.
+    var isStable: Bool { isReady && handover == nil }
+
+    func index(of life: Life) -> Int? { followers.firstIndex { $0.life == life } }
+    func follower(at node: NodeID) -> Follower? { followers.first { $0.node == node } }
+    func hasSentNoEntries(for span: TimeSpan, at now: Instant) -> Bool { followers.allSatisfy { now - $0.window.sentAt > span } }
+
+    /// How long this leader has listened to a follower without a reply.
+    func silence(of follower: Follower?, at now: Instant) -> TimeSpan { now - max(follower?.repliedAt ?? since, since) }
+
+    /// The highest level that all members support. Nil while a member is silent, since it may come back with an older program.
+    func levelSupportedByAll(at now: Instant, _ settings: Settings) -> FeatureLevel? {
+        guard followers.allSatisfy({ $0.hasReplied(within: settings.peerTimeout, at: now) }) else { return nil }
+        return followers.reduce(settings.supportedLevel) { min($0, $1.supportedLevel) }
+    }
+
+    /// Assigns the next slots. Stamps never decrease, even if the wall clock does.
+    mutating func propose(_ contents: [Entry.Content], stamp: Stamp) -> [SlottedEntry] {
+        lastStamp = max(lastStamp, stamp)
+        return contents.map { content in
+            last = last.next
+            return SlottedEntry(slot: last, entry: Entry(ballot: ballot, stamp: lastStamp, content: content))
+        }
+    }
+
+    mutating func applied(upTo slot: Slot) { if let ownEntry, slot >= ownEntry { isReady = true } }
+    mutating func heartbeatSent(at now: Instant, next: Instant) {
+        lastHeartbeat = now
+        nextHeartbeat = next
+    }
+
+    /// Gives up the lease until a quorum answers a heartbeat sent from `moment` on.
+    mutating func invalidateLease(before moment: Instant) {
+        since = moment
+        for index in followers.indices { followers[index].forgetEcho() }
+    }
+
+    mutating func beginHandover(to target: NodeID, deadline: Instant) { handover = PendingHandover(target: target, deadline: deadline) }
+    mutating func cancelHandover(retryAt: Instant) {
+        handover = nil
+        handoverNotBefore = retryAt
+    }
+    mutating func offerQuiescence(at now: Instant) { offersQuiescenceSince = offersQuiescenceSince ?? now }
+
+    mutating func withdrawQuiescenceOffer() {
+        guard offersQuiescenceSince != nil else { return }
+        offersQuiescenceSince = nil
+        for index in followers.indices { followers[index].isQuiescent = false }
+    }
+}

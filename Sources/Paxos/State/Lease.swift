@@ -1,0 +1,57 @@
+/// A lease that this replica has granted. Until it ends, this replica promises no ballot but the holder's (docs/protocol.md, "Leases and drift").
+struct LeaseGrant: Hashable, Sendable {
+    /// This replica promises nothing before this moment. An earlier process may have granted a lease just before it ended.
+    private let guardedUntil: Instant
+    private var ballot = Ballot.zero
+    private var until: Instant
+
+    /// - Parameter aloneSince: since when no earlier process can have granted anything. A directory's first process has no predecessor.
+    init(boot: Boot, aloneSince: Instant, settings: Settings) {
+        guardedUntil = boot.count > 1 ? aloneSince + settings.grantSpan(for: settings.lease) : aloneSince
+        until = aloneSince
+    }
+
+    mutating func extend(for ballot: Ballot, until end: Instant) {
+        // A quorum elected the later ballot, so the earlier lease was over.
+        until = ballot == self.ballot ? max(until, end) : end
+        self.ballot = ballot
+    }
+
+    func allows(_ message: Prepare, at now: Instant) -> Bool {
+        now >= guardedUntil && (now >= until || message.released == ballot)
+    }
+
+    var endsAt: Instant { max(guardedUntil, until) }
+}
+
+/// How fresh this replica's table is. The replica sends the leader a probe, the time on its own clock. A leader that certainly led after
+/// the probe arrived answers with its chosen index.
+struct Freshness: Hashable, Sendable {
+    /// The table holds everything acknowledged before this moment.
+    private(set) var asOf: Instant?
+    /// Answers to probes whose slots are not applied yet, ascending.
+    private var pending: [Answer] = []
+    /// Older probes are from before a pause, and do not count.
+    private let notBefore: Instant?
+    private static let pendingMax = 64
+
+    private struct Answer: Hashable, Sendable {
+        let probe: Instant
+        let needs: Slot
+    }
+
+    init(notBefore: Instant? = nil) { self.notBefore = notBefore }
+
+    mutating func note(probe: Instant, needs slot: Slot, appliedUpTo: Slot) {
+        if let notBefore, probe < notBefore { return }
+        if pending.count < Self.pendingMax { pending.append(Answer(probe: probe, needs: slot)) }
+        applied(upTo: appliedUpTo)
+    }
+
+    mutating func applied(upTo slot: Slot) {
+        while let answer = pending.first, answer.needs <= slot {
+            asOf = max(asOf ?? answer.probe, answer.probe)
+            pending.removeFirst()
+        }
+    }
+}

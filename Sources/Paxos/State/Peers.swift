@@ -1,0 +1,150 @@
+/// The incarnation and start under which this replica addresses each peer, and what it remembers of them for the `Handshake`.
+struct Peers: Hashable, Sendable {
+    struct Peer: Hashable, Sendable {
+        let node: NodeID
+        var incarnation = Incarnation.unknown
+        /// The start that messages are addressed to. One with a number is durable here.
+        var boot = Boot.unknown
+        /// A newer start whose write is not synced yet.
+        var pendingBoot = Boot.unknown
+        /// Whether the peer has answered this replica's handshake.
+        var hasAnswered = false
+        /// The highest ballot of this incarnation that this replica has promised.
+        var promised = Ballot.zero
+        /// The newest acknowledgement received from this incarnation.
+        var acknowledgement = Acknowledgement.none
+    }
+
+    /// A non-member that has introduced itself. A membership change may add it.
+    struct Newcomer: Hashable, Sendable {
+        let life: Life
+        /// The highest level that its program supports.
+        let level: FeatureLevel
+    }
+
+    private let ownNode: NodeID
+    /// Ascending by node.
+    private(set) var all: [Peer] = []
+    /// The last one of each node, ascending by node.
+    private var newcomers: [Newcomer] = []
+    /// A configuration that a peer has reported, newer than any known here to be chosen. This replica fetches from its members, but counts
+    /// none of their votes.
+    private(set) var newerConfiguration: Configuration?
+
+    init(of ownNode: NodeID, nodes: [NodeID], remembering memories: [PeerMemory]) {
+        self.ownNode = ownNode
+        include(nodes)
+        for memory in memories {
+            guard let index = index(of: memory.replica.node) else { continue }
+            setStart(memory.replica, at: index)
+            all[index].promised = memory.promised
+        }
+    }
+
+    subscript(node: NodeID) -> Peer? { all.first { $0.node == node } }
+
+    var haveAllAnswered: Bool { all.allSatisfy(\.hasAnswered) }
+
+    func newcomer(at node: NodeID) -> Newcomer? { newcomers.first { $0.life.node == node } }
+
+    func recollection(of node: NodeID) -> Recollection {
+        self[node].map { Recollection(promised: $0.promised, acknowledgement: $0.acknowledgement) } ?? .nothing
+    }
+
+    // MARK: Membership
+
+    mutating func include(_ nodes: [NodeID]) {
+        for node in nodes where node != ownNode && self[node] == nil {
+            all.insert(Peer(node: node), at: all.firstIndex { $0.node > node } ?? all.count)
+        }
+    }
+
+    /// Adds the members of a chosen configuration. Messages are addressed to the lives that the newest known configuration names.
+    mutating func include(_ configuration: Configuration) {
+        if let newer = newerConfiguration, newer.number <= configuration.number { newerConfiguration = nil }
+        include(configuration.members.map(\.node))
+        address((newerConfiguration ?? configuration).members)
+    }
+
+    mutating func include(newer configuration: Configuration) {
+        guard configuration.number > newerConfiguration?.number ?? 0 else { return }
+        include(configuration)
+        newerConfiguration = configuration
+    }
+
+    mutating func removeAll(except nodes: [NodeID]) {
+        let kept = nodes + (newerConfiguration?.members.map(\.node) ?? [])
+        all.removeAll { !kept.contains($0.node) }
+    }
+
+    mutating func note(newcomer replica: ReplicaIdentity, supporting level: FeatureLevel) {
+        newcomers.removeAll { $0.life.node == replica.node }
+        newcomers.append(Newcomer(life: replica.life, level: level))
+        newcomers.sort { $0.life.node < $1.life.node }
+    }
+
+    private mutating func address(_ members: [Configuration.Member]) {
+        for member in members {
+            newcomers.removeAll { $0.life == member.life }
+            guard let index = index(of: member.node), all[index].incarnation != .unknown, all[index].incarnation != member.incarnation
+            else { continue }
+            all[index] = Peer(node: member.node, incarnation: member.incarnation)
+        }
+    }
+
+    // MARK: Starts
+
+    /// Whether a message comes from the remembered start. Starts of release 0.1.0 need no handshake: the newest one counts.
+    mutating func admit(_ sender: ReplicaIdentity) -> Bool {
+        guard let index = index(of: sender.node) else { return false }
+        let isSameLife = all[index].incarnation == sender.incarnation
+        if sender.boot.hasNumber || all[index].boot.hasNumber { return isSameLife && all[index].boot == sender.boot }
+        if isSameLife, sender.boot < all[index].boot { return false }
+        setStart(sender, at: index)
+        return true
+    }
+
+    /// Returns what the ledger has to store before messages are addressed to this start. Nil if it is being stored already.
+    mutating func beginStoring(_ replica: ReplicaIdentity) -> PeerMemory? {
+        guard let index = index(of: replica.node), all[index].pendingBoot != replica.boot else { return nil }
+        all[index].pendingBoot = replica.boot
+        return PeerMemory(replica: replica, promised: all[index].incarnation == replica.incarnation ? all[index].promised : .zero)
+    }
+
+    /// Returns false if the peer has restarted or was replaced since the write was issued.
+    mutating func finishStoring(_ replica: ReplicaIdentity) -> Bool {
+        guard let index = index(of: replica.node), all[index].pendingBoot == replica.boot else { return false }
+        all[index].pendingBoot = .unknown
+        setStart(replica, at: index)
+        return true
+    }
+
+    mutating func markAnswered(_ node: NodeID) { if let index = index(of: node), !all[index].hasAnswered { all[index].hasAnswered = true } }
+
+    /// Returns what the ledger has to store with the promise. Nil for a replaced life, for release 0.1.0, and if a higher ballot is known.
+    mutating func note(promised ballot: Ballot, of life: Life) -> PeerMemory? {
+        guard let index = index(of: life), ballot > all[index].promised else { return nil }
+        all[index].promised = ballot
+        let boot = all[index].pendingBoot == .unknown ? all[index].boot : all[index].pendingBoot
+        let replica = ReplicaIdentity(node: life.node, incarnation: life.incarnation, boot: boot)
+        return boot.hasNumber ? PeerMemory(replica: replica, promised: ballot) : nil
+    }
+
+    mutating func note(_ message: Acknowledgement, of life: Life) {
+        guard let index = index(of: life) else { return }
+        let known = all[index].acknowledgement
+        if (message.ballot, message.upTo) > (known.ballot, known.upTo) { all[index].acknowledgement = message }
+    }
+
+    private func index(of node: NodeID) -> Int? { all.firstIndex { $0.node == node } }
+    private func index(of life: Life) -> Int? { all.firstIndex { $0.node == life.node && $0.incarnation == life.incarnation } }
+
+    private mutating func setStart(_ replica: ReplicaIdentity, at index: Int) {
+        if all[index].incarnation != replica.incarnation {
+            all[index].promised = .zero
+            all[index].acknowledgement = .none
+        }
+        all[index].incarnation = replica.incarnation
+        all[index].boot = replica.boot
+    }
+}

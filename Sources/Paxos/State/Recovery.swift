@@ -1,0 +1,58 @@
+/// What a new leader proposes first: the values that phase 1 reported (Paxos Made Simple, §3), no-operations in the gaps between them, and
+/// an entry of its own.
+struct Recovery {
+    /// From the first open slot on, without a gap. Never empty.
+    private(set) var entries: [SlottedEntry] = []
+    /// Nil if the reported values fill the window of α slots. Then this ballot recovers that window, and a later one the rest.
+    private(set) var ownEntry: Slot?
+    /// The stamp of the last entry.
+    private(set) var stamp: Stamp
+    private var next: Slot
+    private let ballot: Ballot
+
+    init(ballot: Ballot, reported: [[SlottedEntry]], log: Log, chosen: ChosenPrefix) {
+        self.ballot = ballot
+        stamp = chosen.stamp
+        next = chosen.upTo.next
+        // The configuration that governs a slot is known only up to here.
+        let window = chosen.upTo.advanced(by: chosen.alpha)
+        let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: next), above: chosen.upTo)
+        for row in recovered where row.slot <= window {
+            while next < row.slot { append(.noOperation) }
+            // A value that may have been chosen keeps its stamp. The entries before it were proposed under its ballot, or recovered by a
+            // leader that knew it, so their stamps are not later. If a stamp would decrease, the value was not chosen, and may be changed.
+            stamp = max(stamp, row.entry.stamp)
+            append(Self.wasNeverSent(row, chosen) ? .noOperation : row.entry.content)
+        }
+        if recovered.last.map({ $0.slot < window }) ?? true { ownEntry = next }
+        while next <= ownEntry ?? window { append(.noOperation) }
+    }
+
+    private mutating func append(_ content: Entry.Content) {
+        entries.append(SlottedEntry(slot: next, entry: Entry(ballot: ballot, stamp: stamp, content: content)))
+        next = next.next
+    }
+
+    /// For each open slot, the value of the highest ballot that any acceptor of the quorum reported. No other value can have been chosen
+    /// (Paxos Made Simple, §2.2, P2c). Ascending by slot.
+    private static func highestAccepted(in rows: [SlottedEntry], above chosenUpTo: Slot) -> [SlottedEntry] {
+        var all = rows.filter { $0.slot > chosenUpTo }
+        all.sort { $0.slot != $1.slot ? $0.slot < $1.slot : $0.entry.ballot > $1.entry.ballot }
+        var highest: [SlottedEntry] = []
+        for row in all {
+            if let last = highest.last, last.slot == row.slot {
+                invariant(last.entry.ballot > row.entry.ballot || last.entry == row.entry, "a ballot proposes one value for a slot")
+            } else {
+                highest.append(row)
+            }
+        }
+        return highest
+    }
+
+    /// True for a command that release 0.2.0 proposed although none of its messages could carry it. Only its proposer has accepted it, so
+    /// it was not chosen unless one vote is a quorum. The size is a fact about that release and not a setting.
+    private static func wasNeverSent(_ row: SlottedEntry, _ chosen: ChosenPrefix) -> Bool {
+        guard case .command(let command) = row.entry.content, command.count > 16 << 20 else { return false }
+        return chosen.governing(row.slot).quorum > 1
+    }
+}

@@ -1,0 +1,109 @@
+/// Flow control and retransmission of a leader's entries to one follower.
+struct SendWindow: Hashable, Sendable {
+    /// The last slot that the follower has acknowledged under this ballot.
+    private(set) var acknowledged: Slot
+    /// The next slot to send. Always above `acknowledged`.
+    private var next: Slot
+    private(set) var flightBytes = 0
+    /// The limit on `flightBytes`. A retransmission lowers it, and each acknowledgement doubles it.
+    private var flightBytesMax: Int
+    private(set) var sentAt: Instant
+    /// The retransmission timer counts from here: from a message sent with nothing in flight, or from the last acknowledgement.
+    private var oldestAt: Instant
+    private var timeout: RetryTimeout
+    /// The highest slot ever sent.
+    private var sentUpTo: Slot
+    /// The slot whose round trip is being measured. It was sent only once, since an answer to a retransmitted slot is ambiguous.
+    private var timed: SlotTime?
+    /// `acknowledged` as of the last heartbeat reply that could have seen all entries sent. The same slot twice means loss.
+    private var seenAcknowledged: Slot?
+    /// The last slot after which the follower reported a gap, and when the leader filled it.
+    private var filledGap: SlotTime?
+
+    private struct SlotTime: Hashable, Sendable {
+        let slot: Slot
+        let sentAt: Instant
+    }
+
+    init(first: Slot, _ settings: Settings, at now: Instant) {
+        acknowledged = first.previous
+        sentUpTo = first.previous
+        next = first
+        sentAt = now
+        oldestAt = now
+        flightBytesMax = settings.flightBytesMax
+        timeout = RetryTimeout(least: .zero, most: settings.transferTimeout)
+    }
+
+    /// Call this before sending. `start` is the first slot that the leader can send from memory.
+    mutating func resume(from start: Slot, at now: Instant) {
+        next = max(next, start)
+        if next == acknowledged.next { oldestAt = now }
+    }
+
+    /// Nil if everything up to `last` is sent, or the window is full.
+    func nextSlot(through last: Slot, alpha: Int) -> Slot? {
+        next <= last && flightBytes < flightBytesMax && acknowledged.distance(to: next) <= alpha ? next : nil
+    }
+
+    mutating func sent(_ entries: [Entry], at now: Instant) {
+        next = next.advanced(by: entries.count)
+        if next.previous > sentUpTo {
+            sentUpTo = next.previous
+            timed = timed ?? SlotTime(slot: sentUpTo, sentAt: now)
+        }
+        flightBytes += entries.byteCount
+        sentAt = now
+    }
+
+    mutating func acknowledge(upTo slot: Slot, in log: Log, _ settings: Settings, at now: Instant) {
+        guard slot > acknowledged else { return }
+        var passed = acknowledged.next
+        while passed <= slot, passed < next {
+            flightBytes -= log[passed]?.byteCount ?? 0
+            passed = passed.next
+        }
+        if let sample = timed, slot >= sample.slot {
+            timeout.answered(after: now - sample.sentAt)
+            timed = nil
+        }
+        oldestAt = now
+        flightBytesMax = min(flightBytesMax * 2, settings.flightBytesMax)
+        acknowledged = slot
+        next = max(next, slot.next)
+        flightBytes = next == slot.next ? 0 : max(0, flightBytes)
+    }
+
+    /// Goes back to the last acknowledged slot, with room for one message. The link may just be slow, and the other messages still in flight.
+    mutating func rewind(_ settings: Settings) {
+        next = acknowledged.next
+        timed = nil
+        flightBytes = 0
+        flightBytesMax = min(settings.messageBytesMax, settings.flightBytesMax)
+        timeout.expired(settings.heartbeatInterval)
+    }
+
+    /// A message counts as lost if the follower has answered two heartbeats that left after the last `accept`, and has acknowledged nothing
+    /// new within the timeout.
+    mutating func detectLoss(heartbeatSentAt: Instant, at now: Instant) -> Bool {
+        let isOutstanding = acknowledged.next < next && heartbeatSentAt > sentAt
+        let isRepeated = isOutstanding && seenAcknowledged == acknowledged
+        seenAcknowledged = isOutstanding && !isRepeated ? acknowledged : nil
+        return isRepeated && now - oldestAt >= timeout.span
+    }
+
+    /// Whether to resend the entry after `acknowledged` now, for a reported gap. This is rate-limited for each slot, since each resent
+    /// message causes another report.
+    mutating func fillsGap(entryBytes: Int, _ settings: Settings, at now: Instant) -> Bool {
+        // A large entry travels by stream. There it may be overtaken but not lost, so it gets the time that this link needs.
+        let isDatagram = entryBytes <= settings.promptBytesMax
+        let wait = max(isDatagram ? .zero : timeout.measured ?? .zero, settings.peerTimeout)
+        if let filledGap, filledGap.slot >= acknowledged {
+            guard now - filledGap.sentAt >= wait else { return false }
+        } else if !isDatagram {
+            guard now - oldestAt >= min(timeout.span, wait) else { return false }
+        }
+        filledGap = SlotTime(slot: acknowledged, sentAt: now)
+        return true
+    }
+}
