@@ -2,7 +2,7 @@
 package struct EncryptionSettings: Hashable, Sendable {
     /// The folder with the certificates, as the cluster file names it.
     package let folder: String
-    /// Others may also connect without encryption. So a running cluster changes over node by node.
+    /// Others may also connect without encryption. So a running cluster can migrate to TLS node by node.
     package let acceptsPlain: Bool
     /// Clients have to show a certificate of the cluster's authority.
     package let clientsNeedCertificates: Bool

@@ -1,14 +1,14 @@
 import Paxos
 
 extension ClusterDescription {
-    /// A running node takes up other nodes, shards, addresses, families and users. It starts again for all other settings.
+    /// A running node reloads nodes, shards, addresses, families and users. All other settings need a restart.
     package func needsRestart(for next: ClusterDescription) -> Bool {
         var own = settings
         own.families = next.settings.families
         return own != next.settings || encryption != next.encryption
     }
 
-    /// These nodes, shards and families, with what a node that runs with `running` keeps until it starts again.
+    /// These nodes, shards and families, with what a node that runs with `running` keeps until it restarts.
     package func withSettings(of running: ClusterDescription) -> ClusterDescription {
         var kept = running.settings
         kept.families = settings.families
@@ -22,10 +22,10 @@ extension ClusterDescription {
     /// Whether another cluster file lets the same users and nodes in.
     package func hasAccess(of other: ClusterDescription) -> Bool { encryption == other.encryption && plainUsers == other.plainUsers }
 
-    /// Wherever they stand in the file.
+    /// The users without their line number, for comparison.
     private var plainUsers: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }
 
-    /// Why the nodes of this cluster can't go on with another cluster file. Nil if they can. While some have the old file and some the new one, they
+    /// Why the nodes of this cluster can't switch to another cluster file. Nil if they can. While some have the old file and some the new one, they
     /// work together.
     package func obstacle(to next: ClusterDescription) -> String? {
         guard next.name == name else { return "it describes the cluster \(next.name), and this one is \(name)" }
@@ -59,7 +59,7 @@ extension ClusterDescription {
         for shard in shards where nextShards[shard.id]?.source != shard.source || nextShards[shard.id]?.keys.lower != shard.keys.lower {
             return "it takes back the split that made \(shard.name): keep that shard, its first key and its from:; DECREE CONFIG shows them"
         }
-        // This cluster may be several splits behind. Each shard comes behind its source.
+        // This cluster may be several splits behind. Each shard comes after its source.
         var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })
         for shard in next.shards where origins[shard.id] == nil {
             guard let origin = shard.source.flatMap({ origins[$0] }), origin.keys.contains(shard.keys.lower) else {

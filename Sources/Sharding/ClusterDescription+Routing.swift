@@ -1,5 +1,5 @@
 extension ClusterDescription {
-    /// The index in `shards` of the shard that owns a key. Nil where none does. Ranges are ascending and disjoint, so only the first range
+    /// The index in `shards` of the shard that owns a key. Nil if none does. Ranges are ascending and disjoint, so only the first range
     /// that does not end before the key can hold it.
     package func ordinal(owning key: [UInt8]) -> Int? {
         var low = 0

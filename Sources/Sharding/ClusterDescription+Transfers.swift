@@ -2,11 +2,11 @@ package import Paxos
 
 /// Shards that get their keys from others (`from:` in the cluster file).
 extension ClusterDescription {
-    /// The shards that get keys from this one, each with the keys that it passes on in turn.
+    /// The shards that get keys from this one, each with the keys that it passes on to its own receivers.
     package func receivers(of shard: ShardDescription) -> [ShardDescription] {
         shards.filter { $0.source == shard.id }.map { receiver in
             var keys = receiver.keys.extended(through: receiver.keys)
-            // Keys behind a gap may belong to another receiver.
+            // Keys after a gap may belong to another receiver.
             for member in family(of: receiver) where member.keys.lower == keys.upper { keys = keys.extended(through: member.keys) }
             return ShardDescription(
                 id: receiver.id, name: receiver.name, keys: keys, preferredLeader: receiver.preferredLeader, nodes: receiver.nodes,
@@ -17,7 +17,7 @@ extension ClusterDescription {
     /// The shard, and all whose keys it has had. Ascending.
     package func family(of shard: ShardDescription) -> [ShardDescription] {
         var (family, ids) = ([shard], Set([shard.id]))
-        // Ranges ascend, and each shard comes behind the one that it gets its keys from.
+        // Ranges ascend, and each shard comes after the one that it gets its keys from.
         for other in shards where other.source.map(ids.contains) ?? false {
             family.append(other)
             ids.insert(other.id)
@@ -41,7 +41,7 @@ extension ClusterDescription {
     }
 
     /// The genesis checksum of one group identifies the cluster. Any group will do, as long as all nodes take the same. It must have been there when the
-    /// cluster began, so it is none that gets its keys from another.
+    /// cluster began, so it is not split off another shard.
     package var identifyingShard: ShardID? { shards.filter { $0.source == nil }.map(\.id).min() }
 }
 

@@ -88,7 +88,7 @@ extension ClusterDescription {
         throw ClusterProblem(field: field + ".leader", text: "a witness has no keys, and never leads: name another node")
     }
 
-    /// A scan goes through the shards in the order of their keys. Keys that move forwards meanwhile are still met.
+    /// A scan goes through the shards in the order of their keys. It still finds keys that move to a later shard meanwhile.
     private func validateSource(of shard: ShardDescription, _ field: String) throws(ClusterProblem) {
         guard let id = shard.source else { return }
         guard let source = shards.first(where: { $0.id == id }), source.keys.lower.lexicographicallyPrecedes(shard.keys.lower) else {

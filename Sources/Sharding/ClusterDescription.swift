@@ -8,9 +8,9 @@ package struct ClusterDescription: Hashable, Sendable {
     /// Ascending by range, whatever their order in the file.
     package let shards: [ShardDescription]
     package let settings: ClusterSettings
-    /// Nil where everything is sent as it is.
+    /// Nil if nothing is encrypted.
     package let encryption: EncryptionSettings?
-    /// Nil where everybody may do everything.
+    /// Nil if there is no ACL: every client may run every command.
     package let users: UsersSource?
 
     package init(
@@ -26,8 +26,8 @@ package struct ClusterDescription: Hashable, Sendable {
         self.settings = settings
     }
 
-    /// Where a node's id is the index, as many places are needed.
-    package var placeCount: Int { Int(nodes.map(\.id.rawValue).max() ?? 0) + 1 }
+    /// The length of an array that is indexed by node id.
+    package var nodeIndexCount: Int { Int(nodes.map(\.id.rawValue).max() ?? 0) + 1 }
 
     package func node(named name: String) -> NodeDescription? { nodes.first { $0.name == name } }
     package func node(_ id: NodeID) -> NodeDescription? { nodes.first { $0.id == id } }
@@ -70,9 +70,9 @@ package struct ShardDescription: Hashable, Sendable {
     package let preferredLeader: NodeID?
     /// Where the cluster file places its replicas, ascending. Nil means on every node.
     package let nodes: [NodeID]?
-    /// Those of its nodes that are to vote and keep the log, without rows. Ascending. A replica that exists stays what it was made as.
+    /// Those of its nodes that are to vote and keep the log, without rows. Ascending. An existing replica keeps its role.
     package let witnesses: [NodeID]
-    /// The shard that has these keys until `decree apply` has moved them. Nil where the keys have always belonged here.
+    /// The shard that has these keys until `decree apply` has moved them. Nil if the keys have always belonged here.
     package let source: ShardID?
 
     package init(

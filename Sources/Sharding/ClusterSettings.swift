@@ -25,9 +25,9 @@ package struct ClusterSettings: Hashable, Sendable {
     package var logBytesMax = 256 << 20
     /// How many snapshots each replica keeps. The newest ones stay.
     package var snapshotsMax = 2
-    /// Kept free on the disk of each node: with less, writes that need room are refused.
+    /// Kept free on the disk of each node: with less, writes that need space are refused.
     package var diskReserveBytes = 64 << 20
-    /// What the caches of all tables of a node share.
+    /// The memory that the caches of all tables of a node share.
     package var cacheBytes = 256 << 20
 
     package init() {}

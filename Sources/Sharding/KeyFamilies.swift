@@ -1,11 +1,11 @@
 /// Keys that are the same up to and including their first delimiter are a family. No split divides a family.
 package struct KeyFamilies: Hashable, Sendable {
-    /// Empty where each key stands alone.
+    /// Empty if each key is its own family.
     private let delimiter: [UInt8]
 
     package init(delimiter: String = "") { self.delimiter = Array(delimiter.utf8) }
 
-    /// The first key that the family of `key` can have. A key without the delimiter stands for itself.
+    /// The first key that the family of `key` can have. A key without the delimiter is its own family.
     package func start(of key: [UInt8]) -> [UInt8] {
         guard !delimiter.isEmpty, let place = key.indices.first(where: { key[$0...].starts(with: delimiter) }) else { return key }
         return Array(key[..<(place + delimiter.count)])

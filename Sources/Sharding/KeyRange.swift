@@ -26,7 +26,7 @@ package struct KeyRange: Hashable, Sendable {
     }
 
     /// The first key after every key that starts with `prefix`. It increments the last byte that is not 0xFF, and drops the bytes after it.
-    /// Nil where there is no such key, because `prefix` is empty or all 0xFF.
+    /// Nil if there is no such key, because `prefix` is empty or all 0xFF.
     package static func successor(ofPrefix prefix: [UInt8]) -> [UInt8]? {
         guard let place = prefix.lastIndex(where: { $0 < 0xFF }) else { return nil }
         var successor = Array(prefix[...place])

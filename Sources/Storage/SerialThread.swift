@@ -19,7 +19,7 @@ package final class SerialThread: StorageExecutor {
     /// Kept in a heap, since one thread holds the timers of thousands of files.
     private struct Delayed: Comparable {
         let deadline: DispatchTime
-        /// What is due at the same moment is done in its order.
+        /// Work that is due at the same moment runs in submission order.
         let number: UInt64
         let work: @Sendable () -> Void
 

@@ -13,7 +13,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case newerVersion
         /// What is on the disk is not what was written. A replica whose ledger is damaged must not vote.
         case damaged
-        /// No room on the disk.
+        /// The disk is full.
         case full
         /// The operating system reported an I/O error. Nothing may be assumed about writes that were not acknowledged, and the process must end.
         case inputOutput

@@ -3,7 +3,7 @@ package struct StorageLimits: Hashable, Sendable {
     /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the file's write-ahead log.
     package var ledgerCheckpointFrames = DatabaseKind.ledger.checkpointFrames
     package var tableCheckpointFrames = DatabaseKind.table.checkpointFrames
-    /// A reader that stays in a transaction makes a write-ahead log grow. With this many frames in it, nothing more is written until the reader has
+    /// A long-running read transaction makes a write-ahead log grow. With this many frames in it, nothing more is written until the reader has
     /// left.
     package var ledgerFramesMax = 16_384
     package var tableFramesMax = 65_536
@@ -12,7 +12,7 @@ package struct StorageLimits: Hashable, Sendable {
     package var unwrittenEntriesMax = 65_536
     package var unwrittenBytesMax = 32 << 20
     /// Rows that were used lately stay in memory, up to this many bytes. So do as many bytes of the elements that were written lately. The
-    /// table's share of a `CacheBudget` takes its place.
+    /// table's share of a `CacheBudget` replaces this limit.
     package var cachedBytesMax = 64 << 20
     /// Recovery reads at most this many bytes and rows of the log at a time and applies them again. A start leaves the last such piece to the
     /// replica, which already serves.
@@ -30,10 +30,10 @@ package struct StorageLimits: Hashable, Sendable {
     package var snapshotsMax = 2
     /// The time between two steps of the scrub. Each step reads about a hundred of the table's rows.
     package var scrubMilliseconds: Int64 = 100
-    /// The space that the node keeps free on its disk. With less, it accepts only writes that make room.
+    /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
     package var reserveBytes: UInt64 = 64 << 20
 
-    /// A table's file is closed after so many passes of the scrub without a change, and a resting ledger empties its write-ahead log. With nil
+    /// A table's file is closed after so many passes of the scrub without a change, and an idle ledger empties its write-ahead log. With nil
     /// neither happens.
     package var idlePassesMax: Int?
     /// A start closes the table at once, unless its write-ahead log is long.

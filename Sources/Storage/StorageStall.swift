@@ -6,7 +6,7 @@ package enum StorageObstacle: Hashable, Sendable {
     case lock([LockHolder])
     /// A reader stays in a transaction, and the write-ahead log has grown as far as it may.
     case reader([LockHolder])
-    /// No room on the disk.
+    /// The disk is full.
     case noRoom
 }
 

@@ -4,11 +4,11 @@ package import Paxos
 import Synchronization
 
 /// Threads for one kind of work on many files. SQLite's calls block, so the number of threads says how many may do so at once. A thread is made
-/// when all others are at work.
+/// when all others are busy.
 package final class ThreadPool: Sendable {
     private struct State {
         var threads: [SerialThread] = []
-        /// The one that was at work last is taken first.
+        /// The most recently used thread is taken first.
         var idle: [SerialThread] = []
         /// Queues that have work and no thread.
         var waiting: Deque<SerialQueue> = []
@@ -19,7 +19,7 @@ package final class ThreadPool: Sendable {
     fileprivate let timer: SerialThread
     private let state = Mutex(State())
 
-    /// - Parameter timer: a thread that hands over what was to be done later. It can serve several pools.
+    /// - Parameter timer: a thread that dispatches delayed work. It can serve several pools.
     package init(name: String, threadsMax: Int, timer: SerialThread) throws(StorageError) {
         self.name = name
         self.threadsMax = threadsMax
@@ -56,7 +56,7 @@ package final class ThreadPool: Sendable {
         while true {
             let hasMore = queue.work()
             let next = state.withLock { state -> SerialQueue? in
-                // Others go first that have waited meanwhile.
+                // Queues that have waited meanwhile go first.
                 if hasMore { state.waiting.append(queue) }
                 if let next = state.waiting.popFirst() { return next }
                 state.idle.append(thread)
@@ -68,13 +68,13 @@ package final class ThreadPool: Sendable {
     }
 }
 
-/// The work on one file, which the threads of a pool do in its order, one piece at a time.
+/// The work on one file, which the threads of a pool do in order, one piece at a time.
 ///
 /// The queue has no limit of its own, because its callers bound it: a ledger has one write under way, a table has what its group has in flight.
 package final class SerialQueue: StorageExecutor {
     private struct State {
         var work: [@Sendable () -> Void] = []
-        /// A thread is at work on this queue, or soon will be.
+        /// A thread is working on this queue, or soon will be.
         var hasThread = false
         var hasStopped = false
     }
@@ -120,7 +120,7 @@ package final class SerialQueue: StorageExecutor {
         if needsThread { pool.serve(self) }
     }
 
-    /// Does what is there. Returns whether more has come meanwhile.
+    /// Runs the queued work. Returns whether more has arrived meanwhile.
     fileprivate func work() -> Bool {
         let work = state.withLock { state in
             defer { state.work = [] }

@@ -2,7 +2,7 @@ import NIOCore
 import Paxos
 import Wire
 
-/// One turn's small messages to one peer, of all shards, in as few datagrams as can hold them.
+/// The small messages of one event loop iteration to one peer, of all shards, in as few datagrams as can hold them.
 struct DatagramBatch {
     private let codec: FrameCodec
     private let peer: NodeID
@@ -10,7 +10,7 @@ struct DatagramBatch {
     private let allocator = ByteBufferAllocator()
     /// Datagrams that are full and closed.
     private var closed: [ByteBuffer] = []
-    /// The datagram that is still open. It is empty where nothing has been appended in this turn. Its memory is used again after it has been sent.
+    /// The datagram that is still open. It is empty if nothing has been appended in this iteration. Its memory is used again after it has been sent.
     private var current: ByteBuffer
     /// The open frame in `current`, once something has been appended.
     private var frame: FrameCodec.OpenFrame?
@@ -24,7 +24,7 @@ struct DatagramBatch {
         current = allocator.buffer(capacity: 2 * byteCountMax)
     }
 
-    /// Returns false, and appends nothing, where the message does not fit into a datagram.
+    /// Returns false, and appends nothing, if the message does not fit into a datagram.
     mutating func append(_ envelope: Envelope, shard: ShardID) -> Bool {
         guard envelope.message.entryByteCount < byteCountMax else { return false }
         let frame = open()

@@ -13,7 +13,7 @@ final class DatagramHandler: ChannelInboundHandler {
 
     /// Held until the channel lets go of this handler.
     private let delegate: any DatagramDelegate
-    /// How many datagrams have been read in this turn of the event loop.
+    /// How many datagrams have been read in this event loop iteration.
     private var count = 0
     private var isBehind = false
 
@@ -24,8 +24,8 @@ final class DatagramHandler: ChannelInboundHandler {
         delegate.received(datagram: unwrapInboundIn(data).data)
     }
 
-    /// The timers of a thousand groups send more in one turn than one call reads. Their answers would wait in the socket for longer and longer,
-    /// until leaders step down. So after a call that was full, the next turn reads on.
+    /// The timers of a thousand groups send more in one iteration than one call reads. Their answers would wait in the socket for longer and longer,
+    /// until leaders step down. So after a call that was full, the next iteration continues reading.
     func channelReadComplete(context: ChannelHandlerContext) {
         defer { count = 0 }
         guard isBehind != (count >= DatagramSocket.readCount) else { return }
@@ -44,9 +44,9 @@ enum DatagramSocket {
     /// How many datagrams one system call reads.
     fileprivate static let readCount = 32
     fileprivate static let callsMax = 32
-    /// The room for each datagram. A longer one is cut off, and fails its checksum.
+    /// The buffer size for each datagram. A longer one is cut off, and fails its checksum.
     private static let readByteCount = 2048
-    /// The kernel needs this much room, so that bursts of many shards are not lost.
+    /// The kernel needs a buffer of this size, so that bursts of many shards are not lost.
     private static let socketByteCount = 4 << 20
 
     static func bind(

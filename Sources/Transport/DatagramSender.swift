@@ -6,16 +6,16 @@ import NIOCore
 struct DatagramSender {
     enum Outcome: Hashable {
         case sent
-        /// The kernel has no room at the moment.
+        /// The kernel's send buffer is full.
         case full
-        /// Nothing gets from this machine to that address. This is the error's number.
+        /// Nothing gets from this machine to that address. The value is `errno`.
         case refused(Int32)
     }
 
     private let channel: any Channel
     private let descriptor: Int32
 
-    /// Must be called on the channel's event loop. Nil where the channel has closed meanwhile.
+    /// Must be called on the channel's event loop. Nil if the channel has closed meanwhile.
     init?(_ channel: any Channel) {
         let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
         guard channel.isActive, let descriptor else { return nil }

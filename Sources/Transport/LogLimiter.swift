@@ -1,6 +1,6 @@
 import NIOCore
 
-/// Allows one line in ten seconds for each reason, so that nobody can fill a disk by sending garbage.
+/// Allows one line in ten seconds for each reason, so that a sender can't fill a disk by sending garbage.
 struct LogLimiter {
     private static let interval = TimeAmount.seconds(10)
 

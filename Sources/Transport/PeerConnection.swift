@@ -9,7 +9,7 @@ import Wire
 protocol PeerConnectionDelegate: AnyObject {
     /// `address` is what the peer's name has resolved to.
     func connectionOpened(address: SocketAddress?)
-    /// The peer has echoed a probe, or goes on accepting bytes.
+    /// The peer has echoed a probe, or keeps accepting bytes.
     func connectionAnswered()
     func connectionLost()
     /// A key to send before this probe. A new connection needs one, since the peer may be another process.
@@ -18,7 +18,7 @@ protocol PeerConnectionDelegate: AnyObject {
 }
 
 /// This node's stream to one peer. This node dials it, and uses it only for sending. The peer dials its own. On this one it sends back only
-/// echoes, which show that it is still there.
+/// echoes, which show that it is still up.
 final class PeerConnection {
     private enum State {
         case idle
@@ -49,7 +49,7 @@ final class PeerConnection {
     private var probeNumber = UInt64.random(in: 0...UInt64.max)
     private var hasBeenOpen = false
     private(set) var messagesSent: UInt64 = 0
-    /// The present connection is not encrypted, or else the next one.
+    /// The present connection is not encrypted, or the next one will not be.
     private(set) var isPlain: Bool
     /// Whether the peer's process, and not only its kernel, has answered on this connection.
     private(set) var isAnswering = false
@@ -79,7 +79,7 @@ final class PeerConnection {
     /// Bytes that wait here and in the channel.
     var queueByteCount: Int { queue.byteCount + channelByteCount }
 
-    /// Queues a message for the next `flush`. Drops and counts it where the queue is full, or the message is too long.
+    /// Queues a message for the next `flush`. Drops and counts it if the queue is full, or the message is too long.
     func send(byteCountMax: Int? = nil, _ write: (inout ByteBuffer, UInt8) -> Void) {
         guard !isStopped else { return }
         if queueByteCount >= limits.queueByteCountMax { channelByteCount = bufferedInChannel() }
@@ -118,8 +118,8 @@ final class PeerConnection {
 
     func start() { dial() }
 
-    /// The peer has just dialled this node, so it is there. Messages that wait for it need not wait for the next attempt.
-    func peerIsThere() {
+    /// The peer has just dialled this node, so it is up. Messages that wait for it need not wait for the next attempt.
+    func peerHasDialled() {
         guard case .waiting(let timer) = state else { return }
         timer.cancel()
         dial()
@@ -233,7 +233,7 @@ extension PeerConnection: StreamDelegate {
         flush()
     }
 
-    /// Leaves before everything that waits. So the peer knows at once who is there, and accepts what follows.
+    /// The greeting precedes all queued messages. So the peer identifies this node at once, and accepts what follows.
     private func greet(_ stream: StreamHandler) {
         guard let channel = stream.channel else { return }
         var buffer = channel.allocator.buffer(capacity: 64)
@@ -262,7 +262,7 @@ extension PeerConnection: StreamDelegate {
 
     private func answered() {
         silence = .zero
-        // The peer's kernel accepts bytes even where its process does not answer.
+        // The peer's kernel accepts bytes even if its process does not answer.
         if isAnswering { delegate?.connectionAnswered() }
     }
 
@@ -275,7 +275,7 @@ extension PeerConnection: StreamDelegate {
         if let error = stream.error, Encryption.isRefusal(error) {
             counts.drop(.certificate, "\(peerName) refuses this node's certificate: its log says why")
         }
-        // A peer that does not encrypt yet hangs up. While the cluster changes over, the other way is tried next.
+        // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP.
         if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain }
         isAnswering = false
         channelByteCount = 0

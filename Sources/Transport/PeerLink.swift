@@ -16,7 +16,7 @@ final class PeerLink {
     private let counts: CounterBox
     private let codec: FrameCodec
     private var connection: PeerConnection?
-    /// Nil where the cluster file says TCP only.
+    /// Nil if the cluster file says TCP only.
     private var reachability: Reachability?
     private var health = LinkHealth(since: .now())
     private var batch: DatagramBatch
@@ -26,7 +26,7 @@ final class PeerLink {
     private var connectedAddress: SocketAddress?
     /// Whether this machine's routes or firewall let no datagram out to the peer. This is logged once.
     private var isRefused = false
-    /// Nil where nothing is encrypted.
+    /// Nil if nothing is encrypted.
     private let encryption: Encryption?
     private var sealer: DatagramSealer
     private var opener = DatagramOpener()
@@ -96,7 +96,7 @@ final class PeerLink {
         connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }
 
-    /// Drops the message where the peer's program does not know it, or where many messages of replicas would have to wait behind it.
+    /// Drops the message if the peer's program does not know it, or if many messages of replicas would have to wait behind it.
     func send(_ message: Broadcast) {
         guard let connection, codec.supportedLevel(of: peer) >= .replicatedSettings else { return }
         guard connection.queueByteCount < limits.broadcastQueueByteCountMax else {
@@ -158,7 +158,7 @@ final class PeerLink {
     func heard(on way: LinkHealth.Way) { health.sign(on: way, at: .now()) }
 
     /// The peer has dialled this node.
-    func peerIsThere() { connection?.peerIsThere() }
+    func peerHasDialled() { connection?.peerHasDialled() }
 
     func hasStreams(at now: NIODeadline) -> Bool { health.hasStreams(at: now, within: limits.reachableFor) }
 
@@ -166,8 +166,8 @@ final class PeerLink {
         switch message {
         case .greeting, .datagramKey: break
         case .probe(let number, _, _):
-            // The echo goes to the address in the cluster file, not to where the probe seems to come from. So nobody can make this node
-            // send to others.
+            // The echo goes to the address in the cluster file, not to where the probe seems to come from. So a spoofed probe can't make this node
+            // send to other hosts.
             if datagramAddress != nil { _ = batch.append(LinkMessage.echo(number: number)) }
         case .echo(let number):
             let isNews = reachability?.echoed(number, at: .now()) ?? false

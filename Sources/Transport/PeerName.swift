@@ -3,7 +3,7 @@ import Sharding
 import Sockets
 import Synchronization
 
-/// A peer's name, and the addresses that it stands for. The name is looked up again for each attempt to connect, off the event loop and
+/// A peer's name, and the addresses that it resolves to. The name is looked up again for each attempt to connect, off the event loop and
 /// once at a time. If that takes long or fails, the last known addresses are used.
 final class PeerName {
     let address: Address
@@ -32,7 +32,7 @@ final class PeerName {
         known = literal.map { [$0] } ?? []
     }
 
-    /// Calls `then` once, with an empty list where the name has never had an address. This replaces an earlier call that is not answered yet.
+    /// Calls `then` once, with an empty list if the name has never had an address. This replaces an earlier call that is not answered yet.
     func addresses(_ then: @escaping ([SocketAddress]) -> Void) {
         guard !isLiteral else { return then(known) }
         waiting = then

@@ -5,7 +5,7 @@ import Sharding
 import Wire
 
 extension PeerTransport {
-    /// Nil where nothing is encrypted.
+    /// Nil if nothing is encrypted.
     func detector(for stream: StreamHandler) -> EncryptionDetector? {
         guard let encryption else { return nil }
         let shared = NIOLoopBound((transport: self, stream: stream), eventLoop: eventLoop)
@@ -23,7 +23,7 @@ extension PeerTransport {
         counts.drop(reason, "refused a connection from \(Self.name(of: stream.channel?.remoteAddress)): \(text)")
     }
 
-    /// Nil where the datagram is not accepted.
+    /// Nil if the datagram is not accepted.
     func decrypted(_ datagram: ByteBuffer) -> ByteBuffer? {
         guard let encryption else { return datagram }
         guard SealedDatagram.isOne(datagram) else {
@@ -37,7 +37,7 @@ extension PeerTransport {
         }
         do throws(DatagramOpener.Refusal) { return try link.open(datagram) } catch {
             switch error {
-            // This happens whenever a node starts again.
+            // This happens whenever a node restarts.
             case .unknownKey: counts.value.dropped[.unknownKey, default: 0] += 1
             case .forged: counts.drop(.forged, "dropped a datagram that does not come from \(names[Int(sender)]), though it says so")
             case .replayed: counts.drop(.replayed, "dropped a datagram of \(names[Int(sender)]) that has come before")

@@ -12,7 +12,7 @@ extension PeerTransport: DatagramDelegate {
             guard let plain = decrypted(datagram) else { return }
             var frame = try codec.frame(datagram: plain)
             guard let link = links[Int(frame.sender.rawValue)] else { throw .unknownSender(frame.sender) }
-            // A node's key lets it speak for itself alone.
+            // A node's key authenticates only frames from that node.
             if SealedDatagram.isOne(datagram), SealedDatagram.sender(of: datagram) != frame.sender.rawValue {
                 throw .uncertified(frame.sender)
             }
@@ -60,7 +60,7 @@ extension PeerTransport: DatagramDelegate {
 /// Connections that peers have dialled.
 extension PeerTransport: StreamDelegate {
     func streamOpened(_ stream: StreamHandler) {
-        // The connection was accepted before the listener was closed, and opened after it. Nobody would close it any more, and it would
+        // The connection was accepted before the listener was closed, and opened after it. Left open, it would
         // answer probes for ever.
         guard !isStopped else { return stream.close() }
         guard inbound.count < limits.inboundConnectionsMax else {
@@ -78,7 +78,7 @@ extension PeerTransport: StreamDelegate {
         link.heard(on: .streamIn)
         while let section = try frame.nextSection() {
             if case .link(let message) = section {
-                if case .greeting = message { link.peerIsThere() }
+                if case .greeting = message { link.peerHasDialled() }
                 if case .datagramKey(let number, let bytes) = message, stream.certifiedNames != nil {
                     link.take(DatagramKey(number: number, bytes: bytes))
                 }

@@ -16,7 +16,7 @@ package struct TransportHandlers {
     package let onBroadcast: (Broadcast, NodeID) -> Void
     /// The nodes that this node has streams with, in both directions.
     package let onStreamsChanged: ([NodeID]) -> Void
-    /// A peer has answered on a new connection. It may have been restarted, also if `onStreamsChanged` has not missed it.
+    /// A peer has answered on a new connection. It may have been restarted, even if `onStreamsChanged` reported no outage.
     package let onConnected: () -> Void
     /// Takes one line. Lines that unknown senders can cause come at a bounded rate.
     package let log: (String) -> Void
@@ -40,7 +40,7 @@ package struct TransportHandlers {
 /// Connects one node with its peers. A datagram socket carries messages that are small and may be lost. A stream to each peer carries what
 /// is large or must keep its order. It carries everything where datagrams do not get through.
 ///
-/// Confined to its event loop, which makes it, calls it, and is called by it. The messages of one turn are gathered, and leave together.
+/// Confined to its event loop, which makes it, calls it, and is called by it. The messages of one event loop iteration are sent together.
 package final class PeerTransport: NetworkPort {
     let limits: TransportLimits
     let handlers: TransportHandlers
@@ -88,10 +88,10 @@ package final class PeerTransport: NetworkPort {
         usePeers(of: description)
     }
 
-    /// Follows nodes that have come, gone or moved. The links to all others stay as they are.
+    /// Updates the links to nodes that were added, removed or moved. The links to all others stay as they are.
     package func usePeers(of description: ClusterDescription) {
         codec.addNodes(of: description)
-        links += repeatElement(nil, count: max(0, description.placeCount - links.count))
+        links += repeatElement(nil, count: max(0, description.nodeIndexCount - links.count))
         names = links.indices.map { description.node(NodeID(rawValue: UInt16($0)))?.name ?? "" }
         for place in links.indices {
             let id = NodeID(rawValue: UInt16(place))
@@ -141,7 +141,7 @@ package final class PeerTransport: NetworkPort {
         requestFlush()
     }
 
-    /// Sends what has been gathered. This happens by itself at the end of the event loop's turn.
+    /// Sends what has been gathered. This happens by itself at the end of the event loop iteration.
     package func flush() {
         guard isFlushRequested else { return }
         isFlushRequested = false

@@ -17,7 +17,7 @@ struct Reachability {
         return lastProbe
     }
 
-    /// Returns true where the peer has just become reachable.
+    /// Returns true if the peer has just become reachable.
     mutating func echoed(_ number: UInt64, at now: NIODeadline) -> Bool {
         guard lastProbe &- number < Self.probesKept else { return false }
         lastEcho = now
@@ -27,7 +27,7 @@ struct Reachability {
 
     mutating func lost() { isReachable = false }
 
-    /// Returns true where the peer has just become unreachable.
+    /// Returns true if the peer has just become unreachable.
     mutating func expire(at now: NIODeadline, after limit: TimeAmount) -> Bool {
         guard isReachable, let lastEcho, now - lastEcho > limit else { return false }
         isReachable = false

@@ -25,7 +25,7 @@ final class StreamHandler: ChannelInboundHandler {
     private(set) var hasValidFrame = false
     /// The node that its valid frames come from.
     var sender: NodeID?
-    /// Whose certificate the other side has shown. Nil where the connection is not encrypted.
+    /// The names in the other side's certificate. Nil if the connection is not encrypted.
     var certifiedNames: [String]?
     /// The first error of the channel.
     private(set) var error: (any Error)?

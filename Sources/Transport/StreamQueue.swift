@@ -2,7 +2,7 @@ import NIOCore
 import Paxos
 import Wire
 
-/// Frames that wait for one peer's stream: those of this turn, or all until there is a connection.
+/// Frames that wait for one peer's stream: those of this event loop iteration, or all until there is a connection.
 struct StreamQueue {
     private let codec: FrameCodec
     private let peer: NodeID
@@ -22,7 +22,7 @@ struct StreamQueue {
 
     var byteCount: Int { isSent ? 0 : buffer.readableBytes }
 
-    /// Returns false, and appends nothing, where the message is longer than allowed.
+    /// Returns false, and appends nothing, if the message is longer than allowed.
     /// - Parameter write: gets the frame's version.
     mutating func append(byteCountMax: Int, _ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         guard place(byteCountMax: byteCountMax, write) else { return false }

@@ -33,7 +33,7 @@ package enum DropReason: String, Hashable, Sendable, CaseIterable {
     case tooManyConnections, silentConnection
     /// It is not encrypted, and has to be.
     case plain
-    /// Of another authority or node, or expired.
+    /// The certificate is from another authority or for another node, or has expired.
     case certificate
     /// Datagrams whose key is unknown, which were changed, or which have come before.
     case unknownKey, forged, replayed
@@ -79,7 +79,7 @@ package struct PeerStatus: Hashable, Sendable {
     package let queueByteCount: Int
     /// The version of the protocol in which this node writes to the peer.
     package let version: UInt8
-    /// False where the cluster file says TCP only.
+    /// False if the cluster file says TCP only.
     package let usesDatagrams: Bool
     /// What has got through lately, whatever `path` is in use.
     package let ways: Set<LinkHealth.Way>

@@ -1,6 +1,6 @@
 package import Sharding
 
-/// Why the transport did not start. The cluster file is wrong, or another process is in the way.
+/// Why the transport did not start. The cluster file is wrong, or another process has the port.
 package enum TransportError: Error, Hashable, Sendable, CustomStringConvertible {
     case portInUse(Address, networkProtocol: String)
     case cannotBind(Address, networkProtocol: String, reason: String)

@@ -30,7 +30,7 @@ package struct TransportLimits: Sendable {
     /// A stream is closed and dialled again if its peer neither echoes nor accepts bytes for this long.
     package var streamSilenceMax = TimeAmount.seconds(5)
     package var connectTimeout = TimeAmount.seconds(2)
-    /// A name server gets so long before a peer is looked for where it was last.
+    /// If DNS takes longer, the peer's last known addresses are used.
     package var lookUpTimeout = TimeAmount.milliseconds(250)
     package var backoffMin = TimeAmount.milliseconds(50)
     package var backoffMax = TimeAmount.seconds(2)

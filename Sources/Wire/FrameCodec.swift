@@ -12,7 +12,7 @@ package final class FrameCodec {
     package let node: NodeID
     /// A checksum of the cluster's name and shards.
     private let shards: UInt64
-    /// A hash of each node's name, by the node's number from 1. 0 where there is no node.
+    /// A hash of each node's name, by the node's number from 1. 0 if there is no node.
     private var names: [UInt32] = []
     private let newestVersion: UInt8
     private let supportedLevel: FeatureLevel
@@ -44,7 +44,7 @@ package final class FrameCodec {
 
     /// A node keeps its number and its name for good.
     package func addNodes(of cluster: ClusterDescription) {
-        names += repeatElement(0, count: max(0, cluster.placeCount - names.count))
+        names += repeatElement(0, count: max(0, cluster.nodeIndexCount - names.count))
         peers += repeatElement(Peer(), count: names.count - peers.count)
         for node in cluster.nodes { names[Int(node.id.rawValue)] = UInt32(truncatingIfNeeded: Checksum.of(Array(node.name.utf8))) }
     }
@@ -59,7 +59,7 @@ package final class FrameCodec {
             name: names[Int(node.rawValue)])
     }
 
-    /// Takes in what a peer's probe says. Nil means that the peer speaks version 3 only. Throws where the peer does not belong to this cluster.
+    /// Records the hello of a peer's probe. Nil means that the peer speaks version 3 only. Throws if the peer does not belong to this cluster.
     package func heard(_ hello: Hello?, from peer: NodeID) throws(WireError) {
         let place = Int(peer.rawValue)
         peers[place] = Peer()
@@ -90,7 +90,7 @@ package final class FrameCodec {
         package let version: UInt8
     }
 
-    /// Begins a frame, with room for its header. Its sections follow, and then `closeFrame`.
+    /// Begins a frame, and reserves space for its header. Its sections follow, and then `closeFrame`.
     package func openFrame(to receiver: NodeID, in buffer: inout ByteBuffer) -> OpenFrame {
         let frame = OpenFrame(start: buffer.writerIndex, version: version(for: receiver))
         buffer.writeMultipleIntegers(

@@ -29,7 +29,7 @@ package struct Hello: Hashable, Sendable {
         bytes.writeMultipleIntegers(newestVersion, supportedLevel.rawValue, cluster, shards, name, endianness: .little)
     }
 
-    /// Nil where the sender knows of no other version.
+    /// Nil if the sender knows of no other version.
     static func read(from reader: inout BodyReader) throws(WireError) -> Hello? {
         guard reader.remaining >= byteCount else { return nil }
         let version: UInt8 = try reader.integer()

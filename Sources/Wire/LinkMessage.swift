@@ -2,7 +2,7 @@ import NIOCore
 
 /// What the transports of two nodes send each other about the link between them.
 ///
-///     greeting   nothing: the first frame of a connection, so that its receiver knows at once who is there
+///     greeting   nothing: the first frame of a connection, so that its receiver identifies the sender at once
 ///     probe      number u64, a `Hello` or nothing, then zeros to the section's end
 ///     echo       number u64: that of the probe
 ///     key        number u32, 32 bytes: encrypts the sender's datagrams from now on. Only on encrypted streams

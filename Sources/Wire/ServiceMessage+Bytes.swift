@@ -6,7 +6,7 @@ import Paxos
 ///
 ///     propose       session u64, sequence u64, previous u64, length u32, command (the byte form of `SessionCommand`)
 ///     outcome       session u64, sequence u64, then the byte form of `Outcome` to the section's end
-///     refused       session u64, sequence u64, reason u8 (1 not leader, 2 busy, 3 disk full), and for 1: leader node u16, 0 where none is known
+///     refused       session u64, sequence u64, reason u8 (1 not leader, 2 busy, 3 disk full), and for 1: leader node u16, 0 if none is known
 ///     query         token u64, then the byte form of `Query` to the section's end
 ///     answer        token u64, then the byte form of `Outcome` to the section's end
 ///     queryRefused  token u64, then as in refused

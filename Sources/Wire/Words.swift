@@ -27,7 +27,7 @@ extension Ballot: WireCoded {
     }
 }
 
-/// Version 3 does not carry the level. Its senders are taken to support the first one.
+/// Version 3 does not carry the level. Its senders are assumed to support the first one.
 extension FeatureLevel {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         if version > WireVersion.first { bytes.writeLittle(rawValue) }

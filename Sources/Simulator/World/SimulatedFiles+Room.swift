@@ -9,17 +9,17 @@ extension SimulatedFiles {
     /// A disk without a capacity reports more free space than any replica needs.
     package func freeBytes(in directory: String) -> UInt64? { UInt64(process.freeBytes ?? 1 << 40) }
 
-    package func takeRoom(_ path: String, byteCount: UInt64) -> Bool {
+    package func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
         do throws(DiskError) {
             try process.fill(path, byteCount: Int(byteCount))
             return true
         } catch {
-            _ = giveRoomBack(path)
+            _ = releaseSpace(path)
             return false
         }
     }
 
-    package func giveRoomBack(_ path: String) -> Bool {
+    package func releaseSpace(_ path: String) -> Bool {
         do throws(DiskError) {
             try process.delete(path)
             return true

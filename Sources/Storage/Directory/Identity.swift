@@ -1,7 +1,7 @@
 import Paxos
 import SQLite
 
-/// The ledger's `identity` row: whose ledger this is. It is written once; each start only counts up its boot.
+/// The ledger's `identity` row: the ledger's owner. It is written once; each start only increments its boot.
 struct Identity: Hashable {
     let owner: ReplicaOwner
     /// As read from the row it lacks the random number of its start, which is in the table `starts`.

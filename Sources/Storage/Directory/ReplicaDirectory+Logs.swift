@@ -1,10 +1,10 @@
-/// Checks write-ahead logs, and writes them over themselves, before SQLite opens their databases. Only the sync of a table's log comes later. SQLite
+/// Checks write-ahead logs, and rewrites them in place, before SQLite opens their databases. Only the sync of a table's log comes later. SQLite
 /// holds its locks on other files, so opening and closing a `-wal` file without SQLite drops none.
 extension ReplicaDirectory {
     /// Makes the ledger's write-ahead log durable. Throws if SQLite would lose synced commits from it. Returns whether the log has a torn tail.
     ///
     /// An earlier process may have ended at a failed sync. The page cache then holds the whole log, with its pages marked clean, but the file on the
-    /// disk has a hole. After the log is written over itself it has none, whatever happens to the next process.
+    /// disk has a hole. Once the log is rewritten it has none, whatever happens to the next process.
     static func renewLog(of ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()

@@ -9,7 +9,7 @@ extension ReplicaDirectory {
     /// Opens the replica, creates it if there is none, and counts the boot. The calling thread does the work.
     ///
     /// - Without a ledger, the directory gets a new replica: a fresh incarnation, which does not vote before its group admits it, and a new table,
-    ///   even if there is an old one. Nobody knows any more what the lost ledger had promised.
+    ///   even if there is an old one. The lost ledger's promises are unknown.
     /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the log, or else,
     ///   later, from a peer's snapshot.
     ///
@@ -19,7 +19,7 @@ extension ReplicaDirectory {
         snapshotExecutor: any StorageExecutor, handlers: StorageHandlers, nodeNames: [NodeID: String] = [:],
         medium: StorageMedium = .operatingSystem(), hashEvery: UInt64 = Self.hashEvery, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
-        DiskRoom(directory: nodeDirectory, medium).makeRoomToOpen()
+        DiskSpace(directory: nodeDirectory, medium).freeSpaceToOpen()
         try medium.fileSystem.makeDirectory(path)
         let files = TableFiles(path, medium.fileSystem)
         let hasTornTail = try Self.renewLog(of: Self.ledgerPath(path), medium.fileSystem)
@@ -38,7 +38,7 @@ extension ReplicaDirectory {
             directory: path, owner: owner, medium: medium, hashEvery: hashEvery, folder: folder, writerExecutor: writerExecutor,
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
-        // Only a member deletes old tables. A replica that is not a member may be all that is left of a group, and somebody may look for the lost
+        // Only a member deletes old tables. A replica that is not a member may be all that is left of a group, and an operator may look for the lost
         // data in its old tables.
         if ledger.acceptor.stage == .bootstrapped { try files.deleteOthers(than: ledger.acceptor.tableGeneration) }
         let memory = recovered.memory
@@ -60,7 +60,7 @@ extension ReplicaDirectory {
             writerExecutor: writerExecutor, handlers: handlers)
         ledgerStore.serves(tableStore)
         let snapshots = SnapshotStore(
-            SnapshotDesk(folder: recovery.folder, receiver: receiver), directory: path, expected: tableState, table: tableStore,
+            SnapshotStoreState(folder: recovery.folder, receiver: receiver), directory: path, expected: tableState, table: tableStore,
             ledger: ledgerStore, medium: medium, executor: snapshotExecutor, handlers: handlers)
         return OpenReplica(
             state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.appliedUpTo, transfers: memory.transfers, ledger: ledgerStore,

@@ -7,7 +7,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
     /// The node's directory, which holds `LOCK` and `RESERVE`.
     let nodeDirectory: String
     package let owner: ReplicaOwner
-    /// Whether a new replica here is a witness. One that exists stays what it is.
+    /// Whether a new replica here is a witness. An existing replica keeps its role.
     let makesWitness: Bool
 
     /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open. `folder` lies in it, and is by default

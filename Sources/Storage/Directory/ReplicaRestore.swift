@@ -31,7 +31,7 @@ package enum ReplicaRestore {
         let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
         if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, vfs: medium.vfs) }
         let table = try TableFiles(replica.path, fileSystem).adopt(copy, as: expected, forgetsSessions: true, medium)
-        // The ledger comes last: without one, the directory belongs to nobody.
+        // The ledger comes last: without one, the directory is not a replica.
         _ = try LedgerFile(
             path: ReplicaDirectory.ledgerPath(replica.path), medium: medium, owner: replica.owner, freshTable: table.generation,
             freshIncarnation: incarnation, startNumber: ReplicaDirectory.startNumber(random()), origin: origin, stamp: contents.state.stamp)
@@ -41,7 +41,7 @@ package enum ReplicaRestore {
 }
 
 extension StorageFileSystem {
-    /// Copies a file that no connection has open, piece by piece. Whoever gives the copy its final name syncs it. Returns false if the file is empty,
+    /// Copies a file that no connection has open, piece by piece. The caller syncs the copy when it renames it. Returns false if the file is empty,
     /// or shrinks meanwhile.
     @discardableResult func copy(_ path: String, to other: String) throws(StorageError) -> Bool {
         guard let byteCount = try byteCount(of: path) else { throw StorageError(.other, "\(path) is missing") }

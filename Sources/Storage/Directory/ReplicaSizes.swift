@@ -1,4 +1,4 @@
-/// How much room a replica's files take, in bytes.
+/// The disk usage of a replica's files, in bytes.
 package struct ReplicaSizes: Hashable, Sendable {
     package var ledger: UInt64 = 0
     package var ledgerLog: UInt64 = 0

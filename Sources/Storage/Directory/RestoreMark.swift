@@ -64,7 +64,7 @@ package struct RestoreMark {
 }
 
 extension StorageFileSystem {
-    /// The entries that somebody has put into a directory, ascending. It leaves out what the file system of a new volume makes by itself.
+    /// A directory's entries, ascending, without those that the file system creates on a new volume.
     func entries(of directory: String) throws(StorageError) -> [String] {
         try names(in: directory).filter { ![".", "..", "lost+found"].contains($0) }.sorted()
     }

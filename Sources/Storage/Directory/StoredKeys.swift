@@ -38,7 +38,7 @@ package struct StoredKeys: Sendable {
         return found ?? nil
     }
 
-    /// The same for keys that the log writes behind the table's file. After a crash they may be acknowledged, and in no table yet.
+    /// The same for keys that the log writes after the slot of the table's file. After a crash they may be acknowledged, and in no table yet.
     package func loggedKey(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
         guard !ranges.isEmpty, case .replica(let directory) = files else { return nil }
         let replica = try ReplicaInspection(directory: directory, entriesMax: 0)

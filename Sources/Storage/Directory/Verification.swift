@@ -2,9 +2,9 @@
 package struct Finding: Hashable, Sendable, CustomStringConvertible {
     /// Ascending.
     package enum Severity: Int, Hashable, Sendable, Comparable {
-        /// As it should be.
+        /// No problem.
         case sound
-        /// Not as it should be, but the node repairs it by itself.
+        /// A problem that the node repairs by itself.
         case repairable
         /// The replica must not vote, or can't be opened.
         case damaged

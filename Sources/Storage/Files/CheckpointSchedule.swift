@@ -2,8 +2,8 @@ import SQLite
 
 /// Limits the write-ahead log. Each time the log has grown by a number of frames, the connection that writes does a passive checkpoint.
 ///
-/// SQLite restarts the log at the next commit if the checkpoint copied everything and no reader uses the log. A reader that stays, such as a shell in
-/// a transaction, makes the log grow until it leaves.
+/// SQLite restarts the log at the next commit if the checkpoint copied everything and no reader uses the log. A long-running reader, such as a shell
+/// in a transaction, makes the log grow until it ends.
 struct CheckpointSchedule {
     private let interval: Int
     private var due: Int

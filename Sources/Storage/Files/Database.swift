@@ -27,7 +27,7 @@ enum Database {
         return connection
     }
 
-    /// Copies the whole write-ahead log into the file, and truncates it. False if another program, or a lack of room, is in the way.
+    /// Copies the whole write-ahead log into the file, and truncates it. False if another program or a full disk prevents that.
     static func emptyLog(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Bool {
         connection.setBusyTimeout(milliseconds: 0)
         defer { connection.setBusyTimeout(milliseconds: Int32(busySliceMilliseconds)) }

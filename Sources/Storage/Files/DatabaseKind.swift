@@ -12,7 +12,7 @@ enum DatabaseKind {
 
     var name: String { self == .ledger ? "ledger" : "table" }
 
-    /// The ledger is synced at each commit. The table is synced at its checkpoints, since the ledger can make it again.
+    /// The ledger is synced at each commit. The table is synced at its checkpoints, since the ledger can rebuild it.
     private var synchronous: String { self == .ledger ? "FULL" : "NORMAL" }
 
     var cacheBytes: Int { self == .ledger ? 4 << 20 : 64 << 20 }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Facts about files that need no file to be opened, and the file that keeps some room free.
+/// Metadata that is available without opening a file, and the file that reserves disk space.
 extension FileSystem {
     func fileNumber(of path: String) -> FileNumber? {
         var status = stat()
@@ -14,7 +14,7 @@ extension FileSystem {
         return UInt64(status.f_bavail) * UInt64(status.f_frsize)
     }
 
-    func takeRoom(_ path: String, byteCount: UInt64) -> Bool {
+    func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
@@ -24,7 +24,7 @@ extension FileSystem {
         return false
     }
 
-    func giveRoomBack(_ path: String) -> Bool { unlink(path) == 0 }
+    func releaseSpace(_ path: String) -> Bool { unlink(path) == 0 }
 
     func lockHolders(of path: String) -> [LockHolder] {
         guard let file = fileNumber(of: path + "-shm"), let table = Self.text(of: "/proc/locks") else { return [] }

@@ -1,6 +1,6 @@
 import SQLite
 
-/// Detects that somebody has deleted or replaced a database file or its write-ahead log while it is open. Later writes would go into a file without a
+/// Detects that an open database file or its write-ahead log was deleted or replaced. Later writes would go into a file without a
 /// name. They would be lost with the process, without any error.
 struct FileWatch {
     private let path: String

@@ -18,7 +18,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         self.failed = failed
     }
 
-    /// Whether those who wait for a lock should stop waiting.
+    /// Whether calls that wait for a lock should give up.
     var isClosing: Bool { closing.load(ordering: .relaxed) }
 
     func beginClosing() { closing.store(true, ordering: .relaxed) }

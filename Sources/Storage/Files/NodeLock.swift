@@ -25,7 +25,7 @@ package final class NodeLock: Sendable {
         self.descriptor = descriptor
     }
 
-    /// Keeps a node from starting while files are read, and writes nothing. Without a `LOCK` no node has ever run there, and none is kept out.
+    /// Keeps a node from starting while files are read, and writes nothing. Without a `LOCK` no node has ever run there, and nothing is locked.
     package init(reading directory: String) throws(StorageError) {
         let path = directory + "/LOCK"
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
@@ -54,7 +54,7 @@ package final class NodeLock: Sendable {
         let count = pread(descriptor, &bytes, bytes.count, 0)
         let digits = bytes.prefix(max(count, 0)).prefix { $0 != UInt8(ascii: "\n") }
         guard let process = Int32(String(decoding: digits, as: UTF8.self)) else { return "another process" }
-        // A process that only reads does not write its number. And the number may be that of a process in another container.
+        // A process that only reads does not write its process id. And the id may be that of a process in another container.
         return kill(process, 0) == 0 || errno == EPERM ? "process \(process)" : "process \(process), or by decree verify"
     }
 }

@@ -1,6 +1,6 @@
 import SQLite
 
-/// What all migrations make of an empty file, as one script. They take ten times as long themselves, since SQLite reads the whole schema again
+/// The result of all migrations on an empty file, as one script. The migrations take ten times as long, since SQLite reads the whole schema again
 /// for each table that they alter. A new node with a thousand shards would spend most of its start on that.
 extension Schema {
     static func script(forNew kind: DatabaseKind) throws(SQLiteError) -> String { try (kind == .ledger ? ledgerScript : tableScript).get() }

@@ -33,17 +33,17 @@ package protocol StorageFileSystem: Sendable {
     func makeDirectory(_ path: String) throws(StorageError)
     /// All names in a directory, in no order.
     func names(in directory: String) throws(StorageError) -> [String]
-    /// Reads a file from its beginning, in pieces, and writes each piece over itself. After `sync`, everything that was read is durable. Returns
+    /// Reads a file from its beginning, in pieces, and rewrites each piece in place. After `sync`, everything that was read is durable. Returns
     /// false if there is no such file.
     func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool
     /// Identifies the file that has this name now, without opening it. Nil if there is none.
     func fileNumber(of path: String) -> FileNumber?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
     func freeBytes(in directory: String) -> UInt64?
-    /// Makes a file that only takes up room, which deleting it frees again. If there is not enough room, returns false and leaves no file.
-    func takeRoom(_ path: String, byteCount: UInt64) -> Bool
+    /// Makes a file that only reserves disk space. If there is not enough space, returns false and leaves no file.
+    func reserveSpace(_ path: String, byteCount: UInt64) -> Bool
     /// Deletes such a file. Returns false if there is none.
-    func giveRoomBack(_ path: String) -> Bool
+    func releaseSpace(_ path: String) -> Bool
     /// Other processes that hold locks of the database at `path`, as far as the system reports them.
     func lockHolders(of path: String) -> [LockHolder]
 

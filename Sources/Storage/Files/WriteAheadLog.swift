@@ -1,6 +1,6 @@
 /// Reads a write-ahead log frame by frame, as SQLite does, and continues where SQLite stops.
 ///
-/// SQLite takes the first bad frame for the end of the log, and does not report what comes after it. That is right for a tail that a loss of power
+/// SQLite treats the first bad frame as the end of the log, and does not report what comes after it. That is right for a tail that a loss of power
 /// has torn. If a disk has changed a bit in the middle, it silently loses synced commits. Format:
 /// <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
 struct WriteAheadLog {

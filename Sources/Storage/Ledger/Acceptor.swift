@@ -34,7 +34,7 @@ struct Acceptor: Hashable {
         compactedStamp = stamp
     }
 
-    /// Nil if the ledger has no such row. Throws if the row is damaged: a value that the disk has changed must not pass for a promise.
+    /// Nil if the ledger has no such row. Throws if the row is damaged: a value that the disk has changed must not be mistaken for a promise.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Acceptor? {
         guard let found = try stored(path, { () throws(SQLiteError) in try checked(connection) }) else { return nil }
         guard let acceptor = found else {

@@ -23,7 +23,7 @@ extension LedgerFile {
         var next = acceptor
         next.tableGeneration = adoption.generation
         next.chosenUpTo = max(next.chosenUpTo, adoption.slot)
-        // Rows below the snapshot's slot may have been accepted and never chosen. They must not pass for the log.
+        // Rows below the snapshot's slot may have been accepted and never chosen. They must not be mistaken for chosen rows.
         if adoption.slot > next.compactedUpTo {
             next.compactedUpTo = adoption.slot
             next.compactedStamp = max(next.compactedStamp, adoption.stamp)
@@ -58,7 +58,7 @@ extension LedgerFile {
 extension LedgerStore {
     /// Call it when the table is not what was written. The ledger names a new generation, so that the next start makes another table. Then the
     /// process ends.
-    func giveTableUp(_ error: StorageError) {
+    func abandonTable(_ error: StorageError) {
         perform(
             { [path, fileSystem] (file) throws(StorageError) in
                 // If something prevents the write, the ledger still names the damaged table. The next process then finds the damage itself, or the

@@ -2,7 +2,7 @@ import Paxos
 import Replica
 import SQLite
 
-/// Damage to chosen rows, which a disk has changed or lost. Peers have these rows too, and nobody asks this replica what it accepted there. So it
+/// Damage to chosen rows, which a disk has changed or lost. Peers have these rows too, and no candidate asks what this replica accepted there. So it
 /// compacts its log past them. A damaged row that is not known to be chosen is another matter: the replica has forgotten what it accepted.
 extension LedgerFile {
     /// The answer to a peer's read, and a line for the operator if damage was found.
@@ -20,7 +20,7 @@ extension LedgerFile {
         }
         // Only rows whose effects the table holds durably may be missing. Later rows are compacted after the next checkpoint of the table.
         let damaged = min(compaction.damagedUpTo, compaction.durableUpTo)
-        if damaged > acceptor.compactedUpTo { try giveUp(upTo: damaged) }
+        if damaged > acceptor.compactedUpTo { try compact(upTo: damaged) }
         let entries = request.from > acceptor.compactedUpTo ? piece.entries : []
         return Served(rows: LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice: notice)
     }
@@ -51,10 +51,10 @@ extension LedgerFile {
     }
 
     /// Makes the log begin after `slot`. The rows up to there are not needed any more. The change is synced.
-    mutating func giveUp(upTo slot: Slot) throws(StorageError) {
+    mutating func compact(upTo slot: Slot) throws(StorageError) {
         try stored(path) { () throws(SQLiteError) in
             let step = try step(through: slot)
-            try change { $0.giveUp(step) }
+            try change { $0.compact(step) }
         }
     }
 }

@@ -9,7 +9,7 @@ struct LedgerFile: ~Copyable {
     let origin: Origin
     /// The acceptor's row, as of the last commit.
     private(set) var acceptor: Acceptor
-    /// The places of the log's rows, as of the last commit.
+    /// The row ids of the log's rows, as of the last commit.
     private(set) var segmentMap: SegmentMap
     var compaction: LogCompaction
     let readRows: Statement
@@ -52,7 +52,7 @@ struct LedgerFile: ~Copyable {
         }
         let acceptor = try Self.acceptor(connection, path)
         var segmentMap = try SegmentMap.read(connection, path)
-        try stored(path) { () throws(SQLiteError) in try segmentMap.findLying(connection) }
+        try stored(path) { () throws(SQLiteError) in try segmentMap.findStale(connection) }
         let writeRow = try stored(path) { () throws(SQLiteError) in try connection.prepare(LogRow.write) }
         let writeAcceptor = try stored(path) { () throws(SQLiteError) in try connection.prepare(Acceptor.write) }
         let readRows = try stored(path) { () throws(SQLiteError) in try connection.prepare(LogRow.read) }
@@ -118,16 +118,16 @@ struct LedgerFile: ~Copyable {
         guard checkpoint.isComplete else { throw .locked(path) }
     }
 
-    /// Commits everything in the write in one transaction, and so with one sync. The same transaction compacts rows that nobody needs any more. If
+    /// Commits everything in the write in one transaction, and so with one sync. The same transaction compacts obsolete rows. If
     /// something prevents the write, returns the obstacle; nothing was written then.
     mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StorageObstacle? {
         try attempt { (file) throws(SQLiteError) in
             let step = try file.compactionStep(atLeast: file.compaction.stepSlots.lowerBound, alongside: write.entries)
             let transaction = try file.connection.begin()
             var next = file.acceptor.taking(write)
-            if let step { next.giveUp(step) }
+            if let step { next.compact(step) }
             var segmentMap = file.segmentMap
-            segmentMap.giveUp(through: next.compactedUpTo)
+            segmentMap.compact(through: next.compactedUpTo)
             for slotted in write.entries where slotted.slot > next.compactedUpTo {
                 try LogRow.write(slotted, at: segmentMap.take(slotted.slot), with: file.writeRow)
             }
@@ -141,7 +141,7 @@ struct LedgerFile: ~Copyable {
             if write.membership != nil || record != GroupRecord() {
                 next.membersChecksum = try Members.checksum(file.connection) ?? next.membersChecksum
             }
-            let deletes = file.compaction.isPressed
+            let deletes = file.compaction.isLowOnSpace
             if deletes { try file.deleteDead(&segmentMap, next, alongside: write.entries) }
             try file.finish(transaction, next, segmentMap)
             if deletes { try file.compaction.measure(file.connection) }
@@ -185,7 +185,7 @@ struct LedgerFile: ~Copyable {
         invariant(next.compactedUpTo >= acceptor.compactedUpTo, "what was given up does not come back")
         if next != acceptor { try next.write(with: writeAcceptor) }
         var nextMap = segmentMap ?? self.segmentMap
-        nextMap.giveUp(through: next.compactedUpTo)
+        nextMap.compact(through: next.compactedUpTo)
         if nextMap.segments != self.segmentMap.segments { try nextMap.write(over: self.segmentMap, connection) }
         try transaction.commit()
         acceptor = next
@@ -198,13 +198,13 @@ struct LedgerFile: ~Copyable {
         emptiedAt = connection.commitCount
     }
 
-    /// Without room on the disk the checkpoint comes later, and nothing is lost by that.
+    /// On a full disk the checkpoint comes later, and nothing is lost by that.
     mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
         do throws(SQLiteError) {
             let done = try isWanted ? checkpoints.runNow(connection) : checkpoints.run(connection)
             guard done != nil else { return }
             try compaction.measure(connection)
-            compaction.hasGivenBack = false
+            compaction.hasReleasedPages = false
         } catch {
             if error.kind != .full { throw StorageError(error, path: path) }
         }

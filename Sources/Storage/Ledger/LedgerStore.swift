@@ -6,8 +6,8 @@ package import Replica
 import SQLite
 import Synchronization
 
-/// A replica's ledger on its own executor. Each write is one transaction and one sync. The caller does the group commit: it gathers a turn's changes
-/// in one write.
+/// A replica's ledger on its own executor. Each write is one transaction and one sync. The caller does the group commit: it gathers the changes of
+/// one event loop iteration in one write.
 package final class LedgerStore: LedgerPort, Sendable {
     private enum Request {
         case commit(LedgerWrite)
@@ -16,18 +16,18 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     /// Used on the executor only.
     private struct State {
-        /// A write that an obstacle prevents, and the requests behind it. All are answered in their order.
+        /// A blocked write, and the requests queued after it. All are answered in order.
         var waiting: Deque<Request> = []
         var reports = StallReports()
-        var room: DiskRoom
+        var room: DiskSpace
         /// The log keeps its rows until this table has made them durable.
         weak var table: TableStore?
-        /// Whether anything was committed since the last look.
+        /// Whether anything was committed since the last maintenance run.
         var hasCommitted = false
-        var looks = 0
-        var plannedLook = 0
-        /// The time to the next look.
-        var pause = LedgerStore.lookInterval
+        var maintenanceRuns = 0
+        var scheduledRun = 0
+        /// The time to the next maintenance run.
+        var pause = LedgerStore.interval
     }
 
     let path: String
@@ -40,15 +40,15 @@ package final class LedgerStore: LedgerPort, Sendable {
     private let state: Mutex<State>
     private let times = Mutex(DurationHistogram())
 
-    /// How often the store looks for work besides the writes, and checks the room on the disk.
-    private static let lookInterval = TimeSpan.milliseconds(250)
-    /// While nothing is committed, each look comes later than the one before.
-    private static let lookIntervalMax = TimeSpan.milliseconds(4000)
-    /// The interval while there is much of that work.
-    private static let shortLookInterval = TimeSpan.milliseconds(20)
-    /// After this many looks the store checks whether the files still have their names. If the disk has no room, it then also asks the table to write
+    /// How often the store runs maintenance, and checks the free disk space.
+    private static let interval = TimeSpan.milliseconds(250)
+    /// While nothing is committed, the interval doubles up to this limit.
+    private static let intervalMax = TimeSpan.milliseconds(4000)
+    /// The interval while maintenance has a backlog.
+    private static let backlogInterval = TimeSpan.milliseconds(20)
+    /// After this many runs the store checks that the files were not deleted or replaced. If the disk is full, it then also asks the table to write
     /// what it can.
-    private static let looksBetweenWatches = 4
+    private static let runsBetweenFileChecks = 4
     private static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
 
     init(
@@ -61,9 +61,9 @@ package final class LedgerStore: LedgerPort, Sendable {
         fileSystem = medium.fileSystem
         emptiesLog = medium.limits.idlePassesMax != nil
         watch = Mutex(FileWatch(path: file.path, medium.fileSystem))
-        state = Mutex(State(room: DiskRoom(directory: nodeDirectory, medium)))
+        state = Mutex(State(room: DiskSpace(directory: nodeDirectory, medium)))
         self.file = GuardedFile(file, failed: handlers.failed)
-        lookLater(Self.lookInterval)
+        scheduleMaintenance(Self.interval)
     }
 
     func serves(_ table: TableStore) { state.withLock { $0.table = table } }
@@ -154,21 +154,21 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
         if let obstacle {
             hasMet(obstacle)
-            // The store may just have deleted the reserve, which makes room.
+            // The store may just have deleted the reserve, which frees space.
             guard obstacle == .noRoom, file.perform({ (file) throws(StorageError) in try file.commit(write) }) == .some(nil) else {
                 return false
             }
         }
         noteCommit()
         handlers.completed(.ledgerCommitted(SyncReceipt(committed: write)))
-        // The checkpoint comes after the answer, so that the replica's turn continues while pages are copied.
+        // The checkpoint comes after the answer, so that the replica continues while pages are copied.
         _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }
         return true
     }
 
     private func hasMet(_ obstacle: StorageObstacle) {
         let (milliseconds, hasRoom) = state.withLock { state in
-            (state.reports.waited(), obstacle == .noRoom ? state.room.ranOut() : nil)
+            (state.reports.waited(), obstacle == .noRoom ? state.room.noteDiskFull() : nil)
         }
         if let hasRoom { tell(hasRoom: hasRoom) }
         guard let milliseconds else { return }
@@ -187,53 +187,55 @@ package final class LedgerStore: LedgerPort, Sendable {
     private func noteCommit() {
         let wasLong = state.withLock { state in
             state.hasCommitted = true
-            guard state.pause > Self.lookInterval else { return false }
-            state.pause = Self.lookInterval
-            // The files may have lost their names long ago. So the next look checks them.
-            state.looks = Self.looksBetweenWatches - 1
+            guard state.pause > Self.interval else { return false }
+            state.pause = Self.interval
+            // The files may have been deleted long ago. So the next maintenance run checks them.
+            state.maintenanceRuns = Self.runsBetweenFileChecks - 1
             return true
         }
-        if wasLong { lookLater(Self.lookInterval) }
+        if wasLong { scheduleMaintenance(Self.interval) }
     }
 
-    /// Takes the place of the look that was planned before.
-    private func lookLater(_ delay: TimeSpan) {
+    /// Replaces the maintenance run that was scheduled before.
+    private func scheduleMaintenance(_ delay: TimeSpan) {
         let number = state.withLock { state in
-            state.plannedLook += 1
-            return state.plannedLook
+            state.scheduledRun += 1
+            return state.scheduledRun
         }
         executor.enqueue(after: delay) { [weak self] in
-            guard let self, state.withLock({ $0.plannedLook }) == number else { return }
-            look()
+            guard let self, state.withLock({ $0.scheduledRun }) == number else { return }
+            runMaintenance()
         }
     }
 
-    /// Does the work besides the writes, in small pieces, even while a write waits.
-    private func look() {
-        let (isIdle, isResting, isWatching, hasRoom, crowded) = state.withLock { state in
+    /// Runs maintenance in small steps, even while a write waits.
+    private func runMaintenance() {
+        let (isIdle, isLongIdle, checksFiles, hasRoom, crowded) = state.withLock { state in
             defer { state.hasCommitted = false }
-            state.looks += 1
-            let isWatching = state.looks.isMultiple(of: Self.looksBetweenWatches) || state.pause > Self.lookInterval
+            state.maintenanceRuns += 1
+            let checksFiles = state.maintenanceRuns.isMultiple(of: Self.runsBetweenFileChecks) || state.pause > Self.interval
             let hasRoom = state.room.check()
-            let isResting = !state.hasCommitted && state.pause == Self.lookIntervalMax
+            let isLongIdle = !state.hasCommitted && state.pause == Self.intervalMax
             let isLonger = !state.hasCommitted && state.room.hasRoom
-            state.pause = isLonger ? min(state.pause + state.pause, Self.lookIntervalMax) : Self.lookInterval
-            return (!state.hasCommitted, isResting, isWatching, hasRoom, isWatching && !state.room.hasRoom ? state.table : nil)
+            state.pause = isLonger ? min(state.pause + state.pause, Self.intervalMax) : Self.interval
+            return (!state.hasCommitted, isLongIdle, checksFiles, hasRoom, checksFiles && !state.room.hasRoom ? state.table : nil)
         }
         if let hasRoom { tell(hasRoom: hasRoom) }
         crowded?.makeDurable()
         let hasMore = file.perform { (file) throws(StorageError) in
-            if isWatching { try watch.withLock { (watch) throws(StorageError) in try watch.check(file.connection) } }
+            if checksFiles { try watch.withLock { (watch) throws(StorageError) in try watch.check(file.connection) } }
             var hasMore = false
-            // If an obstacle prevents this, the next look comes soon enough.
-            let obstacle = try file.attempt { (file) throws(SQLiteError) in hasMore = try file.tidy(isIdle: isIdle, isResting: isResting) }
+            // If an obstacle prevents this, the next run retries it.
+            let obstacle = try file.attempt { (file) throws(SQLiteError) in
+                hasMore = try file.maintain(isIdle: isIdle, isLongIdle: isLongIdle)
+            }
             // A file shrinks only at a checkpoint.
             try file.checkpointIfDue(
-                isWanted: isIdle && !file.compaction.hasRoom || isResting && !hasMore && file.compaction.hasGivenBack)
-            if emptiesLog, isResting, !hasMore { try file.emptyLog() }
+                isWanted: isIdle && !file.compaction.hasRoom || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
+            if emptiesLog, isLongIdle, !hasMore { try file.emptyLog() }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && obstacle == nil
         }
-        if let hasMore { lookLater(hasMore ? Self.shortLookInterval : state.withLock { $0.pause }) }
+        if let hasMore { scheduleMaintenance(hasMore ? Self.backlogInterval : state.withLock { $0.pause }) }
     }
 }

@@ -1,12 +1,12 @@
 import Paxos
 import SQLite
 
-/// Decides which rows may leave the log, and measures how much room the log takes.
+/// Decides which rows may leave the log, and measures the log's size.
 struct LogCompaction {
     let stepSlots: ClosedRange<Int>
     /// The newest slot whose row was found damaged.
     var damagedUpTo = Slot.none
-    /// Whether the disk has room. Without it, rows are deleted at once, and free pages go back to the file system as soon as nobody waits.
+    /// Whether the disk has free space. Without it, rows are deleted at once, and free pages go back to the file system as soon as no write waits.
     var hasRoom = true
     private(set) var durableUpTo = Slot.none
     private var wantedUpTo = Slot.none
@@ -15,12 +15,12 @@ struct LogCompaction {
     private var freePageCount = 0
 
     /// Whether pages went back to the file system since the last checkpoint, which alone makes the file shorter.
-    var hasGivenBack = false
+    var hasReleasedPages = false
 
     /// A file keeps this many free pages, even if it is otherwise empty.
     private static let freePagesKept = 1024
     /// How many free pages go back to the file system in one transaction.
-    static let freePagesGivenBack = 128
+    static let freePagesReleased = 128
     static let stepBytes = 1 << 20
 
     init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(SQLiteError) {
@@ -43,12 +43,12 @@ struct LogCompaction {
     var isTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes > bytesMax }
 
     /// Whether compacted rows are deleted. Otherwise they stay until new rows are written over them.
-    var isPressed: Bool { isTooLarge || !hasRoom }
+    var isLowOnSpace: Bool { isTooLarge || !hasRoom }
 
     var hasFree: Bool { freePageCount > 0 }
 
     /// Whether so many pages are free that some go back to the file system. Otherwise new rows use them again.
-    var hasMuchFree: Bool { freePageCount > max(Self.freePagesKept, pageCount / 4) }
+    var hasManyFreePages: Bool { freePageCount > max(Self.freePagesKept, pageCount / 4) }
 
     /// The slot up to which rows may be compacted, given what is chosen. If the log is too large, this is more than was asked for, but only once the
     /// file holds no compacted rows any more.
@@ -66,7 +66,7 @@ struct CompactionStep {
 }
 
 extension Acceptor {
-    mutating func giveUp(_ step: CompactionStep) {
+    mutating func compact(_ step: CompactionStep) {
         guard step.through > compactedUpTo else { return }
         compactedUpTo = step.through
         compactedStamp = max(step.stamp, compactedStamp)
@@ -74,14 +74,14 @@ extension Acceptor {
 }
 
 /// Compaction of the log (ADR 12). Commits that happen anyway also compact rows, and new rows are later written over those. Compacted rows are
-/// deleted, in small steps, only if there is too little room, or if far too many of them remain.
+/// deleted, in small steps, only if disk space is low, or if far too many of them remain.
 extension LedgerFile {
     /// The next step of compaction. Nil if fewer than `atLeast` slots are due.
     borrowing func compactionStep(atLeast: Int, alongside entries: [SlottedEntry] = []) throws(SQLiteError) -> CompactionStep? {
         let end = compaction.target(
             chosenUpTo: acceptor.chosenUpTo, hasDead: segmentMap.hasDead(compactedUpTo: acceptor.compactedUpTo))
         guard end > acceptor.compactedUpTo,
-            acceptor.compactedUpTo.distance(to: end) >= (compaction.isPressed ? 1 : atLeast)
+            acceptor.compactedUpTo.distance(to: end) >= (compaction.isLowOnSpace ? 1 : atLeast)
         else { return nil }
         // A log that is too large is compacted beyond what was asked for. Such a step is small, so that it goes no further than it has to.
         return try step(through: compaction.isTooLarge ? min(end, endOfSmallStep(alongside: entries)) : end)
@@ -112,7 +112,7 @@ extension LedgerFile {
         return start.advanced(by: Int(last - segmentMap.place(of: start, in: segment)))
     }
 
-    /// The last place of a few rows, counted from the start of `range`. If the range has no more rows than that, its last place.
+    /// The row id that ends a small step from the start of `range`. If the range has no more rows than that, its last row id.
     private borrowing func endOfSmallStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(SQLiteError) -> Int64 {
         let countMax = max(compaction.stepSlots.upperBound, 2 * entries.count)
         let bytesMax = LogCompaction.stepBytes + 2 * entries.reduce(0) { $0 + $1.entry.byteCount }
@@ -128,7 +128,7 @@ extension LedgerFile {
         return range.upperBound - 1
     }
 
-    /// Deletes a few rows that nobody needs any more. Call it inside a transaction that ends by writing `next` and `segmentMap`.
+    /// Deletes a few obsolete rows. Call it inside a transaction that ends by writing `next` and `segmentMap`.
     borrowing func deleteDead(
         _ segmentMap: inout SegmentMap, _ next: Acceptor, alongside entries: [SlottedEntry] = []
     ) throws(SQLiteError) {
@@ -139,25 +139,25 @@ extension LedgerFile {
     }
 
     /// Does a small piece of maintenance in a transaction of its own. `isIdle` means that no commit has come lately, which allows more of it, and
-    /// `isResting` that none has come for seconds. Returns whether there may be more to do.
-    mutating func tidy(isIdle: Bool, isResting: Bool) throws(SQLiteError) -> Bool {
+    /// `isLongIdle` that none has come for seconds. Returns whether there may be more to do.
+    mutating func maintain(isIdle: Bool, isLongIdle: Bool) throws(SQLiteError) -> Bool {
         try compaction.measure(connection)
         let step = isIdle ? try compactionStep(atLeast: 1) : nil
-        let isWanted = compaction.isPressed ? isIdle : segmentMap.hasMuchLying(isResting: isResting)
+        let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasManyStale(isLongIdle: isLongIdle)
         let deletes = isWanted && segmentMap.hasDead(compactedUpTo: acceptor.compactedUpTo)
         if step != nil || deletes {
             let transaction = try connection.begin()
             var next = acceptor
-            if let step { next.giveUp(step) }
+            if let step { next.compact(step) }
             var segmentMap = segmentMap
-            segmentMap.giveUp(through: next.compactedUpTo)
+            segmentMap.compact(through: next.compactedUpTo)
             if deletes { try deleteDead(&segmentMap, next) }
             try finish(transaction, next, segmentMap)
             return true
         }
-        guard compaction.hasMuchFree || isIdle && !compaction.hasRoom && compaction.hasFree else { return false }
-        try connection.execute("PRAGMA incremental_vacuum(\(LogCompaction.freePagesGivenBack))")
-        compaction.hasGivenBack = true
+        guard compaction.hasManyFreePages || isIdle && !compaction.hasRoom && compaction.hasFree else { return false }
+        try connection.execute("PRAGMA incremental_vacuum(\(LogCompaction.freePagesReleased))")
+        compaction.hasReleasedPages = true
         return true
     }
 }

@@ -1,6 +1,6 @@
 import SQLite
 
-/// Limits how far a write-ahead log grows while a reader stays in a transaction. SQLite can't restart the log while somebody reads from it, and would
+/// Limits how far a write-ahead log grows while a reader stays in a transaction. SQLite can't restart the log while a connection reads from it, and would
 /// append for ever. With too many frames in the log, nothing more is written until SQLite can restart it.
 struct LogGate {
     let framesMax: Int

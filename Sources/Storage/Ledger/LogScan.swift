@@ -1,7 +1,7 @@
 import Paxos
 import SQLite
 
-/// What a scan finds in a slot's place.
+/// What a scan finds at a slot's row id.
 enum LogFinding {
     case row(SlottedEntry)
     /// The row of an older slot, which was compacted and not written over yet. The slot itself has no row.
@@ -15,7 +15,7 @@ extension SegmentMap {
     /// Scans the places of a segment from the place of `slot` on, ascending. For each place with a row it calls `found` with the slot that belongs
     /// there. It stops when `found` returns false.
     ///
-    /// A row passes for a leftover only if its checksum holds for a slot that has been compacted. Otherwise an accepted entry could seem absent
+    /// A row counts as a leftover only if its checksum holds for a slot that has been compacted. Otherwise an accepted entry could seem absent
     /// because a disk has changed its slot. It could also seem absent because a disk has changed a place: SQLite searches by place, and may then miss
     /// the rows that follow. So the scan checks the order of the places too.
     func scan(

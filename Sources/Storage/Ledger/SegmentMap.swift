@@ -2,7 +2,7 @@ import Hashing
 import Paxos
 import SQLite
 
-/// Says at which places the log's rows are: the ledger's `log_places` and `log_segments`. A place is a row's position in the file, its row id.
+/// Maps slots to places: the ledger's `log_places` and `log_segments`. A place is a row's position in the file, its row id.
 ///
 /// A segment is a fixed number of consecutive slots. Its rows are next to each other, at the segment's position. Once a whole segment has been
 /// compacted, it loses its position, and the next new segment takes that. The new rows are written over the old ones, in the same pages, so that no
@@ -17,15 +17,15 @@ struct SegmentMap: Hashable, Sendable {
     let slots: Int64
     /// Ascending by number.
     private(set) var segments: [Segment] = []
-    /// Free positions that still have rows, which nobody needs.
-    private(set) var lying: Set<Int64> = []
+    /// Free positions that still have obsolete rows.
+    private(set) var stale: Set<Int64> = []
     /// The first segment may be compacted in part. Its rows up to this slot have been deleted.
     private(set) var deletedUpTo = Slot.none
 
     static let slotsMax: Int64 = 1 << 20
     /// This many free positions may have rows in any case, and otherwise twice as many as there are used ones. Each time a busy log's table has made
     /// a batch durable, the log compacts about as many segments as it keeps, and needs their positions again before the next batch.
-    static let lyingKept = 8
+    static let staleKept = 8
     /// The limit of a segment's number and position, which no log ever reaches.
     private static let numberMax: Int64 = 1 << 40
 
@@ -91,28 +91,28 @@ struct SegmentMap: Hashable, Sendable {
         if index < segments.endIndex, segments[index].number == number { return place(of: slot, in: segments[index]) }
         let used = segments.map(\.position).sorted()
         let position = used.enumerated().first { $0.offset != Int($0.element) }.map { Int64($0.offset) } ?? Int64(used.count)
-        lying.remove(position)
+        stale.remove(position)
         segments.insert(Segment(number: number, position: position), at: index)
         return place(of: slot, in: segments[index])
     }
 
-    /// Takes the positions of all segments that have no slot above `slot`. Their rows stay in the file.
-    mutating func giveUp(through slot: Slot) {
+    /// Frees the positions of all segments that have no slot above `slot`. Their rows stay in the file.
+    mutating func compact(through slot: Slot) {
         while let first = segments.first, lastSlot(of: first) <= slot {
             segments.removeFirst()
-            lying.insert(first.position)
+            stale.insert(first.position)
         }
     }
 
     /// Whether compacted rows remain in the file: in a free position, or in the compacted part of the first segment.
-    func hasDead(compactedUpTo: Slot) -> Bool { !lying.isEmpty || deadInFirst(compactedUpTo) != nil }
+    func hasDead(compactedUpTo: Slot) -> Bool { !stale.isEmpty || deadInFirst(compactedUpTo) != nil }
 
-    /// Whether more compacted rows remain than a log that grows again would soon write over. One that rests needs few of them.
-    func hasMuchLying(isResting: Bool) -> Bool { lying.count > (isResting ? Self.lyingKept : max(Self.lyingKept, 2 * segments.count)) }
+    /// Whether more compacted rows remain than a log that grows again would soon write over. An idle log needs few of them.
+    func hasManyStale(isLongIdle: Bool) -> Bool { stale.count > (isLongIdle ? Self.staleKept : max(Self.staleKept, 2 * segments.count)) }
 
-    /// The next places whose rows nobody needs. The highest position comes first, since new segments use the lowest first.
+    /// The next places that hold obsolete rows. The highest position comes first, since new segments use the lowest first.
     func dead(compactedUpTo: Slot) -> Range<Int64>? {
-        lying.max().map(places) ?? deadInFirst(compactedUpTo)
+        stale.max().map(places) ?? deadInFirst(compactedUpTo)
     }
 
     private func deadInFirst(_ compactedUpTo: Slot) -> Range<Int64>? {
@@ -122,7 +122,7 @@ struct SegmentMap: Hashable, Sendable {
 
     /// Records that `places`, which `dead` returned, have no rows any more.
     mutating func deleted(_ places: Range<Int64>, compactedUpTo: Slot) {
-        if lying.remove(places.lowerBound / slots) == nil { deletedUpTo = compactedUpTo }
+        if stale.remove(places.lowerBound / slots) == nil { deletedUpTo = compactedUpTo }
     }
 
     // MARK: The file
@@ -182,7 +182,7 @@ struct SegmentMap: Hashable, Sendable {
     }
 
     /// Finds the free positions that still have rows.
-    mutating func findLying(_ connection: borrowing Connection) throws(SQLiteError) {
+    mutating func findStale(_ connection: borrowing Connection) throws(SQLiteError) {
         let used = Set(segments.map(\.position))
         let next = try connection.prepare("SELECT min(place) FROM log_rows WHERE place >= ?1")
         var from: Int64 = 0
@@ -192,7 +192,7 @@ struct SegmentMap: Hashable, Sendable {
             let position = next.integer(0) / slots
             next.reset()
             guard position < Self.numberMax else { return }
-            if !used.contains(position) { lying.insert(position) }
+            if !used.contains(position) { stale.insert(position) }
             from = (position + 1) * slots
         }
     }

@@ -9,7 +9,7 @@ struct SnapshotContents: Sendable {
     /// The hash of the table, sessions included. Replicas compare it at equal slots.
     let hash: UInt64
 
-    /// Throws `damaged`, `foreign` or `newerVersion` if the file can't be used. Nobody has it open or writes it.
+    /// Throws `damaged`, `foreign` or `newerVersion` if the file can't be used. No connection may have it open.
     init(path: String, vfs: String?) throws(StorageError) {
         let connection = try stored(path) { () throws(SQLiteError) in
             try Connection(path: path, access: .immutable, busyTimeout: 0, vfs: vfs)

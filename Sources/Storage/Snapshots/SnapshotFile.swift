@@ -3,7 +3,7 @@ import SQLite
 
 /// Changes a table's file that no replica uses: to finish a snapshot of a table, or to make a table of a snapshot.
 enum SnapshotFile {
-    /// Makes a backup's copy a file of its own. It gets rid of the write-ahead log and of room that nobody uses, and adds what was chosen about the
+    /// Makes a backup's copy a file of its own. It gets rid of the write-ahead log and of free pages, and adds what was chosen about the
     /// group up to the snapshot's slot.
     static func finish(_ path: String, _ group: GroupRecord, vfs: String?) throws(StorageError) {
         let mode = try changing(path, vfs) { (connection) throws(SQLiteError) in

@@ -14,12 +14,12 @@ struct SnapshotFolder: Sendable {
     let fileSystem: any StorageFileSystem
     /// Newest first.
     private(set) var kept: [SnapshotOffer] = []
-    /// Snapshots that were read since the last one was added. Somebody may be in the middle of them.
+    /// Snapshots that were read since the last one was added. A transfer may still be reading them.
     private var inUse: Set<Slot> = []
     /// Snapshots whose bytes this process has checked against their hash.
     private var verified: Set<Slot> = []
 
-    /// A copy of the table that is not whole yet.
+    /// A copy of the table that is not complete yet.
     var makingPath: String { path + "/making.sqlite" }
     /// The file that is about to become the table.
     var adoptingPath: String { path + "/adopting.sqlite" }

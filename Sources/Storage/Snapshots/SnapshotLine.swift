@@ -23,7 +23,7 @@ struct SnapshotLine {
         guard line.hasSuffix("\n"), 3...4 ~= words.count, UInt64(words[0]) == slot.rawValue, UInt64(words[1]) == size,
             let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.agreed
         else { return nil }
-        // The line does not say which rows the snapshot had, so nobody can compare them any more.
+        // The line does not say which rows the snapshot had, so they can't be compared any more.
         let rows = words.count == 4 ? nil : TableHash(slot: slot, value: 0)
         offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, rows: rows)
     }

@@ -36,7 +36,7 @@ struct SnapshotReceiver: Sendable {
     func partPath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).part" }
     private func linePath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).line" }
 
-    /// Returns how much of the snapshot is stored now. Pieces come in their order. One that leaves a gap, or that is there already, changes nothing.
+    /// Returns how much of the snapshot is stored now. Pieces come in order. One that leaves a gap, or that is there already, changes nothing.
     mutating func store(_ chunk: SnapshotChunk) throws(StorageError) -> UInt64 {
         let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, hash: chunk.hash)
         if incoming?.offer != offer { try begin(offer) }
@@ -83,7 +83,7 @@ struct SnapshotReceiver: Sendable {
         }
     }
 
-    /// The line has a fixed length and lies within one sector. So when it is written over itself, the file has the new line or the old one. The line
+    /// The line has a fixed length and lies within one sector. So when it is overwritten, the file has the new line or the old one. The line
     /// ends with its own checksum.
     private func writeLine(_ incoming: Incoming) throws(StorageError) {
         let numbers = [incoming.offer.slot.rawValue, incoming.offer.byteCount, incoming.offer.hash, incoming.synced]

@@ -3,7 +3,7 @@ import Replica
 import SQLite
 
 /// Makes a received snapshot the table, in four steps. The store verifies the snapshot. It makes it this replica's, under the next generation's name.
-/// The ledger names it in one synced transaction. Only then does the new table take the old one's place.
+/// The ledger names it in one synced transaction. Only then does the new table replace the old one.
 ///
 /// A crash before that transaction leaves the old table, and a file that the next start deletes. A crash after it leaves the new table.
 extension SnapshotStore {
@@ -34,7 +34,7 @@ extension SnapshotStore {
     }
 
     /// Moves the received file to where the next start would delete it, and checks that it is what the peer made.
-    private func verified(_ slot: Slot, _ desk: inout SnapshotDesk) throws(StorageError) -> SnapshotContents {
+    private func verified(_ slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotContents {
         let path = desk.folder.adoptingPath
         guard let incoming = desk.receiver.incoming, incoming.offer.slot == slot, incoming.isWhole else {
             throw StorageError(.other, "the snapshot at slot \(slot) is not whole")

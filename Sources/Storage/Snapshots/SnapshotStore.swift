@@ -13,13 +13,13 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     /// The owner and incarnation that a received snapshot gets when it becomes the table. The generation here is that of no table.
     let expected: TableState
     let directory: String
-    let desk: GuardedFile<SnapshotDesk>
+    let desk: GuardedFile<SnapshotStoreState>
 
-    /// How long to wait after an attempt that found no room on the disk.
+    /// How long to wait after an attempt that found the disk full.
     static let retryInterval = TimeSpan.milliseconds(500)
 
     init(
-        _ desk: SnapshotDesk, directory: String, expected: TableState, table: TableStore, ledger: LedgerStore, medium: StorageMedium,
+        _ desk: SnapshotStoreState, directory: String, expected: TableState, table: TableStore, ledger: LedgerStore, medium: StorageMedium,
         executor: any StorageExecutor, handlers: StorageHandlers
     ) {
         self.executor = executor
@@ -35,7 +35,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     package func offer(atLeast: Slot, isFresh: Bool) {
         executor.enqueue { [self] in
             guard !expected.incarnation.isWitness else { return handlers.completed(.snapshotOffered(nil)) }
-            // Offers are answered in their order, so none overtakes one that waits.
+            // Offers are answered in order, so none overtakes one that waits.
             let found: SnapshotOffer?? = desk.perform { (desk) throws(StorageError) in
                 if !isFresh, desk.waiting.isEmpty, let offer = try soundOffer(atLeast: atLeast, &desk) { return offer }
                 desk.waiting.append(atLeast)
@@ -90,7 +90,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         executor.enqueue { [self] in desk.close() }
     }
 
-    /// Stores the chunks one after the other. If the disk has no room, the rest waits for it.
+    /// Stores the chunks one after the other. If the disk is full, the rest waits.
     private func storeChunks() {
         while true {
             let stored: (slot: Slot, upTo: UInt64)?? = desk.perform { (desk) throws(StorageError) in
@@ -110,14 +110,14 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    private func soundOffer(atLeast: Slot, _ desk: inout SnapshotDesk) throws(StorageError) -> SnapshotOffer? {
+    private func soundOffer(atLeast: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
         while let offer = desk.folder.newestAgreed(atLeast: atLeast) {
             if try isSound(offer, &desk) { return offer }
         }
         return nil
     }
 
-    private func isSound(_ offer: SnapshotOffer, _ desk: inout SnapshotDesk) throws(StorageError) -> Bool {
+    private func isSound(_ offer: SnapshotOffer, _ desk: inout SnapshotStoreState) throws(StorageError) -> Bool {
         if try desk.folder.isSound(offer) { return true }
         handlers.noticed(
             "\(desk.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
@@ -149,7 +149,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func finish(_ point: SnapshotPoint, _ group: GroupRecord) {
         let outcome: Result<SnapshotOffer, StorageError>? = desk.perform { (desk) throws(StorageError) in
             do throws(StorageError) {
-                // The table is still the same. Keep the old file, since somebody may be reading it.
+                // The table is still the same. Keep the old file, since a transfer may be reading it.
                 if let offer = desk.folder.offer(at: point.slot), try isSound(offer, &desk) {
                     try desk.folder.clearMaking()
                     return .success(offer)
@@ -186,10 +186,10 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 }
 
 /// The state of a snapshot store.
-struct SnapshotDesk: Sendable {
+struct SnapshotStoreState: Sendable {
     var folder: SnapshotFolder
     var receiver: SnapshotReceiver
-    /// Chunks that are not stored yet, in their order. The sender limits how many there are.
+    /// Chunks that are not stored yet, in order. The sender limits how many there are.
     var chunks: [SnapshotChunk] = []
     var isMaking = false
     var isInstalling = false

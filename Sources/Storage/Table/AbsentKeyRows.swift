@@ -31,7 +31,7 @@ enum AbsentKeyRows {
 
     /// Nil if a row is damaged.
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> AbsentKeys? {
-        // A file of an older release has no such table, and may be checked before it is brought up to date.
+        // A file of an older release has no such table, and may be checked before it is migrated.
         guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'absent_keys'") == 1 else { return AbsentKeys() }
         let statement = try connection.prepare("SELECT key_checksum, version, checksum FROM absent_keys")
         var versions: [UInt64: UInt64] = [:]

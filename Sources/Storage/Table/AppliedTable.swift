@@ -3,7 +3,7 @@ import Paxos
 import Replica
 import SQLite
 
-/// What a batch writes into a table's file: rows, sessions and the slot that they stand at, all or none.
+/// What a batch writes into a table's file: rows, sessions and the applied slot, atomically.
 struct TableBatch: Sendable {
     let rows: RowChanges
     let sessions: SessionChanges
@@ -15,10 +15,10 @@ struct TableBatch: Sendable {
     let state: TableState
 }
 
-/// A replica's table as of everything applied: the state machine, over rows of which the newest stand in memory only (ADR 11). What is
-/// not in the file is in the ledger, which makes it again.
+/// A replica's table as of everything applied: the state machine, over rows of which the newest are in memory only (ADR 11). The ledger can rebuild
+/// what the file lacks.
 struct AppliedTable: ~Copyable {
-    /// All that is not in the file.
+    /// The state that the file lacks.
     struct Memory: Sendable {
         fileprivate var state: TableState
         fileprivate var machine: StateMachine
@@ -46,27 +46,27 @@ struct AppliedTable: ~Copyable {
     let hashEvery: UInt64
     private var recentHashes: [TableHash] = []
     private var rowsHashes: RowsHashes
-    /// Those that are in the file, or on their way there.
+    /// The absent keys that are in the file, or in the batch being written.
     private var writtenAbsentKeys: AbsentKeys
     private var writtenLibraries: FunctionLibraries
     private var writtenTransfers: KeyTransfers
     private var schedule: BatchSchedule
     /// A batch has been taken, and is not in the file yet.
     private(set) var isBatchUnderWay = false
-    /// Who waits until everything applied up to a slot is in the file. They are answered in their order.
+    /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
     private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
     /// The last `TableExpiry.next` that was reported.
-    private var toldExpiry: UInt64?
+    private var reportedExpiry: UInt64?
     /// The transfers under which expired keys were passed over, because the shard did not serve them.
     private var passedOverUnder: KeyTransfers?
-    /// What came while nothing can be applied, in its order.
+    /// Work that arrived while nothing could be applied, in order.
     var backlog: [TableWork] = []
-    /// A snapshot is about to take this table's place.
+    /// A snapshot is about to replace this table.
     var isPaused = false
 
     static let recentHashesMax = 64
-    /// `state` is that of the file at `path`, which is open and stays so. `isRollingForward`: for a start that applies what the log has
-    /// more than the file, before anything else has this table; its file is mapped.
+    /// `state` is that of the file at `path`, which is open and stays so. With `isRollingForward`, a start has the table to itself and replays the
+    /// log, so the file is memory-mapped.
     init(
         path: String, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false, medium: StorageMedium, hashEvery: UInt64
     ) {
@@ -78,7 +78,7 @@ struct AppliedTable: ~Copyable {
         if isRollingForward { schedule.isStarting() }
     }
 
-    /// Goes on with what a start has applied over the same file; `rest`, which the log has beyond that, is applied before anything else.
+    /// Continues from what a start has applied over the same file. `rest` holds the remaining entries, which are applied first.
     init(path: String, _ memory: Memory, rest: [SlottedEntry], medium: StorageMedium, hashEvery: UInt64) {
         let stored = StoredRows(path: path, isMapped: !rest.isEmpty, vfs: medium.vfs)
         self.init(path: path, memory, over: stored, limits: medium.limits, hashEvery: hashEvery)
@@ -114,7 +114,7 @@ struct AppliedTable: ~Copyable {
         writtenTransfers = memory.writtenTransfers
     }
 
-    /// Only where no batch is under way.
+    /// Valid only while no batch is being written.
     var memory: Memory {
         invariant(!isBatchUnderWay, "what is on its way to the file is not left behind")
         return Memory(
@@ -127,13 +127,13 @@ struct AppliedTable: ~Copyable {
     var appliedUpTo: Slot { state.appliedUpTo }
     var appliedStamp: Stamp { state.stamp }
 
-    /// Something is applied that no batch has taken.
+    /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { schedule.isDirty }
 
-    /// More does not go into memory before a batch is taken.
+    /// Whether memory is full until the next batch is taken.
     var isFull: Bool { schedule.isFull(keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes) }
 
-    /// Nothing is applied or read at the moment: it waits in the backlog.
+    /// Whether entries and queries have to wait in the backlog.
     var isWaiting: Bool { isPaused || (isFull && isBatchUnderWay) }
 
     mutating func takeBacklog() -> [TableWork] {
@@ -168,7 +168,7 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Applying
 
-    /// Applies entries that follow on what is applied, until memory holds as much as it may; says how many.
+    /// Applies the next entries until memory is full, and returns how many it has applied.
     mutating func apply(
         _ entries: ArraySlice<SlottedEntry>, to outcomes: inout [AppliedCommand], _ hashes: inout [TableHash]
     ) throws(StorageError) -> Int {
@@ -193,7 +193,7 @@ struct AppliedTable: ~Copyable {
         return count
     }
 
-    /// As of everything applied. `pending` gets the queries that can't be answered before the log's time has gone on.
+    /// As of everything applied. `pending` gets the queries that can't be answered before the log's time has advanced.
     borrowing func answers(_ queries: [Query], at time: ReadTime, pending: inout [Query]) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
@@ -223,10 +223,10 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Expiry
 
-    /// Whoever comes meanwhile waits for about a millisecond.
+    /// This many keys delay other work by about a millisecond.
     private static let expiredMax = 32
 
-    /// A key expires only in the shard that serves it. Elsewhere its row may be outdated, and its time may have been renewed.
+    /// A key expires only in the shard that serves it. Elsewhere its row may be outdated, and its TTL may have been extended.
     mutating func findExpired(at time: UInt64, fromStart: Bool) throws(StorageError) -> TableExpiry {
         do {
             if fromStart { rows.forgetExpiring() }
@@ -235,23 +235,23 @@ struct AppliedTable: ~Copyable {
             try rows.endReading()
             let expired = due.filter(machine.transfers.serves)
             if expired.count < due.count, passedOverUnder == nil { passedOverUnder = machine.transfers }
-            toldExpiry = rows.nextExpiry
-            return TableExpiry(time: rows.time, next: toldExpiry, expired: expired)
+            reportedExpiry = rows.nextExpiry
+            return TableExpiry(time: rows.time, next: reportedExpiry, expired: expired)
         } catch {
             throw failure(error)
         }
     }
 
-    /// Nil if no key expires earlier than was said last.
+    /// Nil if no key expires earlier than last reported.
     mutating func earlierExpiry() -> TableExpiry? {
         if let earlier = passedOverUnder, earlier.servedRanges != machine.transfers.servedRanges {
             passedOverUnder = nil
             rows.forgetExpiring()
-            toldExpiry = max(rows.time, 1)
-            return TableExpiry(time: rows.time, next: toldExpiry, expired: nil)
+            reportedExpiry = max(rows.time, 1)
+            return TableExpiry(time: rows.time, next: reportedExpiry, expired: nil)
         }
-        guard let next = rows.nextExpiry, toldExpiry.map({ next < $0 }) ?? true else { return nil }
-        toldExpiry = next
+        guard let next = rows.nextExpiry, reportedExpiry.map({ next < $0 }) ?? true else { return nil }
+        reportedExpiry = next
         return TableExpiry(time: rows.time, next: next, expired: nil)
     }
 
@@ -280,7 +280,7 @@ struct AppliedTable: ~Copyable {
     }
 
     private mutating func keepHash(at slot: Slot) -> TableHash {
-        // Of all rows, and of all that the state machine has beside them.
+        // The hash covers all rows and the rest of the state machine.
         let value = RowChecksum.of(machine, over: rows.memory.hash)
         let hash = TableHash(slot: slot, value: value, isCopy: state.isCopy)
         if recentHashes.count == Self.recentHashesMax { recentHashes.removeFirst() }
@@ -288,12 +288,12 @@ struct AppliedTable: ~Copyable {
         return hash
     }
 
-    /// Nil where the slot has not been applied, or is too long ago.
+    /// Nil if the slot has not been applied, or is too long ago.
     func rowsHash(at slot: Slot) -> TableHash? {
         rowsHashes.value(at: slot).map { TableHash(slot: slot, value: $0, isCopy: state.isCopy) }
     }
 
-    /// A table that is not what a quorum has at the same slot answers nothing more.
+    /// A table that differs from a quorum's at the same slot stops answering.
     private mutating func compare(_ own: TableHash?, _ hash: UInt64) throws(StorageError) {
         guard let own else { return }
         guard own.value != hash else {
@@ -313,12 +313,12 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Writing
 
-    /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or somebody waits for it.
+    /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush waits for it.
     var isBatchDue: Bool { (isFull || !flushes.isEmpty || schedule.isDue) && isDirty && !isBatchUnderWay && !isPaused }
 
     mutating func dueBatch() -> TableBatch? { isBatchDue ? takeBatch() : nil }
 
-    /// Also while another is under way: for the last one of a table.
+    /// A table's last batch may be taken while another is being written.
     mutating func takeBatch() -> TableBatch {
         state.keyCount = rows.count
         state.others = rows.others
@@ -339,12 +339,12 @@ struct AppliedTable: ~Copyable {
 
     mutating func batchIsWritten() { isBatchUnderWay = false }
 
-    /// True where an interval has to begin now.
+    /// Returns true if the caller has to start the interval's timer.
     mutating func beginsInterval() -> Bool { schedule.beginsInterval() }
 
     mutating func intervalHasPassed() { schedule.intervalHasPassed() }
 
-    /// This table takes another's place, and all that it holds is in the file: what waits for the other goes on.
+    /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
     mutating func take(over other: inout AppliedTable) {
         backlog = other.takeBacklog()
         flushes = other.flushes
@@ -353,7 +353,7 @@ struct AppliedTable: ~Copyable {
 
     mutating func flush(then: @escaping @Sendable () -> Void) { flushes.append((state.appliedUpTo, then)) }
 
-    /// Those that have come true.
+    /// Removes and returns the flushes that are complete.
     mutating func takeFlushes() -> [@Sendable () -> Void] {
         guard !isBatchUnderWay else { return [] }
         let done = flushes.prefix { !isDirty || $0.slot < firstUnwritten }.map(\.then)
@@ -361,6 +361,6 @@ struct AppliedTable: ~Copyable {
         return done
     }
 
-    /// Only where no batch is under way.
+    /// Valid only while no batch is being written.
     private var firstUnwritten: Slot { Slot(state.appliedUpTo.rawValue - UInt64(schedule.entryCount) + 1) }
 }

@@ -2,9 +2,9 @@ import Paxos
 
 /// When a table writes its next batch, and how much it may hold in memory until then. A plain value: `AppliedTable` counts here what it applies.
 ///
-/// A little is written at each interval, and everything once nothing more comes, so that whoever looks at the file soon finds what was
-/// acknowledged. Under load a batch costs a page for nearly each of its rows, until it holds many rows of each page: then a batch waits until
-/// memory holds as much as it may, or for `intervalsMax` intervals.
+/// A small batch is written after one interval, and any batch once writes stop, so that readers of the file soon see acknowledged writes. Under load
+/// a batch costs a page for nearly each of its rows, until it holds many rows of each page: then a batch waits until memory is full, or for
+/// `intervalsMax` intervals.
 struct BatchSchedule {
     /// Applied and in no batch yet.
     private(set) var entryCount: Int
@@ -21,15 +21,15 @@ struct BatchSchedule {
     /// How much memory may hold before the first batch, in fiftieths. Nodes with neighbouring numbers are a third apart, so that no two
     /// replicas of a group write at the same time.
     private var share: Int
-    /// For so many intervals after a start nothing counts as quiet, and the share is the whole: what the start has applied is not written
-    /// while elections are on.
+    /// For so many intervals after a start nothing counts as quiet, and the share is 100%, so that the replayed entries are not written during
+    /// elections.
     private var startIntervals: Int
     private let limits: StorageLimits
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
-    /// So few entries are written at the next interval, also while more come.
-    private static let promptEntriesMax = 16
+    /// A batch with at most this many entries is written at the next interval, even if more arrive.
+    private static let smallBatchEntriesMax = 16
     /// A table with more keys than so many full batches is a large one.
     private static let largeTableBatches = 6
 
@@ -44,7 +44,7 @@ struct BatchSchedule {
 
     mutating func isStarting() { startIntervals = Self.startIntervalsMax }
 
-    /// Something is applied that no batch has taken.
+    /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { entryCount > 0 }
 
     mutating func applied(byteCount: Int) {
@@ -52,7 +52,7 @@ struct BatchSchedule {
         self.byteCount += byteCount
     }
 
-    /// Nothing more goes into memory before a batch is taken.
+    /// Whether memory is full until the next batch is taken.
     func isFull(keyCount: UInt64, valueBytes: Int) -> Bool {
         entryCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
     }
@@ -68,7 +68,7 @@ struct BatchSchedule {
     }
 
     /// Enough intervals have passed for the next batch.
-    var isDue: Bool { intervals >= (isQuiet || entryCount <= Self.promptEntriesMax ? 1 : currentShare) }
+    var isDue: Bool { intervals >= (isQuiet || entryCount <= Self.smallBatchEntriesMax ? 1 : currentShare) }
 
     mutating func batchTaken() {
         share = Self.intervalsMax
@@ -79,7 +79,7 @@ struct BatchSchedule {
         isQuiet = false
     }
 
-    /// True where an interval has to begin now.
+    /// Returns true if the caller has to start the interval's timer.
     mutating func beginsInterval() -> Bool {
         guard isDirty, hasCommands || limits.writesWithoutCommands, !isIntervalRunning else { return false }
         isIntervalRunning = true
@@ -94,6 +94,6 @@ struct BatchSchedule {
         if isDirty { intervals += 1 }
     }
 
-    /// The interval of the table that this one replaces goes on.
+    /// The interval of the table that this one replaces keeps running.
     mutating func takesOver(from other: BatchSchedule) { isIntervalRunning = other.isIntervalRunning }
 }

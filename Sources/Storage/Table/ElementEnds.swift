@@ -1,9 +1,9 @@
 package import KeyValue
 
-/// Where the elements of a collection begin and end. What was taken from an end stays in the file and in memory for a while, and a queue would pass
-/// all of it for each element that it takes.
+/// Where the elements of a collection begin and end. Popped elements stay in the file and in memory for a while, and without these bounds a queue
+/// would skip over all of them for each pop.
 ///
-/// A look at the ends costs two reads, so it comes once in many removals.
+/// Finding the ends costs two reads, so it happens once in many removals.
 package struct ElementEnds: Sendable {
     /// The elements of a collection whose places begin with the same byte.
     package struct Part: Hashable, Sendable {
@@ -26,24 +26,24 @@ package struct ElementEnds: Sendable {
 
     package init() {}
 
-    /// Nothing stands outside of it, whatever `range` asks for.
+    /// The part of `range` that can hold elements.
     package func narrowed(_ range: ElementRange, of collection: UInt64) -> ElementRange {
         guard !ranges.isEmpty, let part = Part(range.lower, of: collection), let own = ranges[part] else { return range }
         var narrowed = range
         if range.lower.precedes(own.lower) { narrowed.lower = own.lower }
-        // A range may go on behind this part.
+        // A range may extend beyond this part.
         if own.upper.precedes(range.upper), !part.all.upper.precedes(range.upper) { narrowed.upper = own.upper }
         return narrowed
     }
 
-    /// Call it before the element is there.
+    /// Call it before inserting the element.
     package mutating func willPut(_ place: [UInt8], of collection: UInt64) {
         guard !ranges.isEmpty, let part = Part(place, of: collection), let own = ranges[part] else { return }
         if place.precedes(own.lower) { ranges[part]?.lower = place }
         if !place.precedes(own.upper) { ranges[part]?.upper = place + [0] }
     }
 
-    /// Call it after the element has gone. Returns the part that is worth a look.
+    /// Call it after removing the element. Returns the part whose ends should be read again.
     package mutating func removed(_ place: [UInt8], of collection: UInt64) -> Part? {
         guard let part = Part(place, of: collection) else { return nil }
         let count = removalCounts[part, default: 0] + 1
@@ -56,7 +56,7 @@ package struct ElementEnds: Sendable {
         ranges[part] = ends.map { ElementRange(from: $0.first, to: $0.last + [0]) }
     }
 
-    /// Of other collections nothing is remembered.
+    /// Forgets all other collections.
     package mutating func keep(where isKept: (UInt64) -> Bool) {
         removalCounts = removalCounts.filter { isKept($0.key.collection) }
         ranges = ranges.filter { isKept($0.key.collection) }

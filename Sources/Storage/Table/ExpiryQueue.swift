@@ -22,7 +22,7 @@ struct ExpiringRow: Comparable, Sendable {
 /// The rows of a table that expire next, for the leader that has them deleted. It holds a bounded number of them, and the file has the rest in
 /// order.
 ///
-/// A row that has changed since stays in the queue. Whoever takes it out has to look whether it still expires at that time.
+/// A row that has changed since stays in the queue. The caller that removes it has to check that it still expires at that time.
 struct ExpiryQueue: Sendable {
     /// Rows that one load brings at most.
     static let loadMax = 4096
@@ -52,7 +52,7 @@ struct ExpiryQueue: Sendable {
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }
 
-    /// `found` are the rows after `loadedUpTo`, in order. Fewer than `loadMax` are all.
+    /// `found` are the rows after `loadedUpTo`, in order. Fewer than `loadMax` means that there are no more.
     mutating func loads(_ found: [ExpiringRow]) {
         loadedUpTo = found.count < Self.loadMax ? .last : found[found.count - 1].place
         for row in found { rows.insert(row) }

@@ -6,7 +6,7 @@ package struct HashedKey {
     let bytes: [UInt8]
     let hash: UInt32
 
-    /// The seed is random, so that nobody can choose keys that all fall into one bucket.
+    /// The seed is random, so that a client can't choose keys that all fall into one bucket.
     private static let seed = UInt64.random(in: 0 ... .max)
 
     package init(_ bytes: [UInt8]) {
@@ -31,19 +31,19 @@ package struct KeyMap<Value> {
 
     private struct Bucket {
         var hash: UInt32
-        /// The key's place in `keys`, counted from 1. 0 marks an empty bucket.
+        /// The key's index in `keys`, counted from 1. 0 marks an empty bucket.
         var number: UInt32
     }
 
     package init() {}
 
-    package subscript(_ key: HashedKey) -> Value? { place(of: key).map { values[$0] } }
+    package subscript(_ key: HashedKey) -> Value? { index(of: key).map { values[$0] } }
 
     /// Returns the earlier value, if there was one.
     package mutating func update(_ value: Value, for key: HashedKey) -> Value? {
-        if let place = place(of: key) {
-            let earlier = values[place]
-            values[place] = value
+        if let index = index(of: key) {
+            let earlier = values[index]
+            values[index] = value
             return earlier
         }
         if 2 * (keys.count + 1) > buckets.count { grow() }
@@ -53,17 +53,17 @@ package struct KeyMap<Value> {
         return nil
     }
 
-    /// The last key takes the place of the removed one.
-    package mutating func remove(at place: Int) {
-        guard var gap = bucket(of: HashedKey(keys[place])), let last = bucket(of: HashedKey(keys[keys.count - 1])) else {
+    /// The last key moves to the index of the removed one.
+    package mutating func remove(at index: Int) {
+        guard var gap = bucket(of: HashedKey(keys[index])), let last = bucket(of: HashedKey(keys[keys.count - 1])) else {
             preconditionFailure("each key has a bucket")
         }
-        buckets[last].number = UInt32(place + 1)
-        keys.swapAt(place, keys.count - 1)
-        values.swapAt(place, values.count - 1)
+        buckets[last].number = UInt32(index + 1)
+        keys.swapAt(index, keys.count - 1)
+        values.swapAt(index, values.count - 1)
         keys.removeLast()
         values.removeLast()
-        // A look-up ends at an empty bucket. So keys whose way leads through the gap move into it.
+        // A look-up ends at an empty bucket. So keys whose probe sequence crosses the gap move into it.
         let mask = buckets.count - 1
         var index = (gap + 1) & mask
         while buckets[index].number != 0 {
@@ -77,7 +77,7 @@ package struct KeyMap<Value> {
     }
 
     /// The key's index in `keys` and `values`.
-    package func place(of key: HashedKey) -> Int? { bucket(of: key).map { Int(buckets[$0].number) - 1 } }
+    package func index(of key: HashedKey) -> Int? { bucket(of: key).map { Int(buckets[$0].number) - 1 } }
 
     private func bucket(of key: HashedKey) -> Int? {
         guard !buckets.isEmpty else { return nil }

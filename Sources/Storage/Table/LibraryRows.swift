@@ -28,9 +28,9 @@ enum LibraryRows {
         return FunctionLibraries(libraries)
     }
 
-    /// Nil where the functions can't be read.
+    /// Nil if the functions can't be read.
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [(library: FunctionLibrary?, isSound: Bool)] {
-        // A file of an older release has no such table, and may be checked before it is brought up to date.
+        // A file of an older release has no such table, and may be checked before it is migrated.
         guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'function_libraries'") == 1 else { return [] }
         let statement = try connection.prepare("SELECT name, source, functions, checksum FROM function_libraries")
         var rows: [(library: FunctionLibrary?, isSound: Bool)] = []

@@ -12,7 +12,7 @@ struct OpenTable: ~Copyable {
         self.file = file
     }
 
-    /// Applies a part of the log again. Its commands are not answered: an earlier process has done that, or nobody ever will. What does not fit into
+    /// Applies a part of the log again. Its commands are not answered: their clients belonged to an earlier process. What does not fit into
     /// memory is written into the file.
     mutating func replay(_ entries: [SlottedEntry]) throws(StorageError) {
         var outcomes: [AppliedCommand] = []

@@ -1,12 +1,12 @@
 import KeyValue
 import SQLite
 
-/// Collections: their rows are like those of strings, and their elements stand in the same layers over the file.
+/// Collections: their rows are like those of strings, and their elements are in the same layers over the file.
 extension OverlaidRows {
     var nextCollection: UInt64 { memory.largestID + 1 }
 
     func collection(of key: [UInt8]) throws -> Collection? {
-        let found = try standing(HashedKey(key)).row
+        let found = try currentRow(HashedKey(key)).row
         guard let found, !isDue(found.keyExpiresAt, at: memory.time) else { return nil }
         guard found.kind != nil else { throw WrongKind() }
         return try found.collection
@@ -18,7 +18,7 @@ extension OverlaidRows {
 
     mutating func release(_ key: [UInt8]) throws {
         let key = HashedKey(key)
-        let (found, writtenID) = try standing(key)
+        let (found, writtenID) = try currentRow(key)
         guard let found else { return }
         note(key.bytes, isRemoved: true)
         removeRow(found, key, writtenID: writtenID)
@@ -59,7 +59,7 @@ extension OverlaidRows {
 }
 
 extension StoredRow {
-    /// The column may have the time of a hash's field.
+    /// The column may hold the expiry time of a hash's field.
     var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, header) }
 
     /// Only for a row of a collection.

@@ -2,10 +2,10 @@ import SQLite
 
 /// Which rows expire next. Only a leader asks.
 extension OverlaidRows {
-    /// When the next row expires; nil if none does, or if nobody has asked. The row may have changed since, and expire later.
+    /// When the next row expires; nil if none does, or if the queue is not loaded. The row may have changed since, and expire later.
     var nextExpiry: UInt64? { memory.expiring?.first?.place.expiresAt }
 
-    /// False also if nobody knows.
+    /// Also false if that is unknown.
     func isNothingExpired(at time: UInt64) -> Bool {
         // Rows that have left the queue are there until the entry that deletes them is applied.
         guard let queue = memory.expiring, queue.takenUpTo <= memory.time else { return false }

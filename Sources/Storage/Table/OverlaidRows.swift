@@ -21,7 +21,7 @@ struct OverlaidRows: Rows {
         fileprivate(set) var hidesFile = false
         fileprivate(set) var time: UInt64
         var ends = ElementEnds()
-        /// Nil until somebody has asked which rows expire.
+        /// Nil until the leader first asks which rows expire.
         var expiring: ExpiryQueue?
 
         init(_ state: TableState) {
@@ -37,7 +37,7 @@ struct OverlaidRows: Rows {
     var memory: Memory
     let stored: StoredRows
     private let cache: RowCache
-    /// What has been written or removed since the last look, if somebody wants to know.
+    /// What has been written or removed since the last `takeChanges`, while changes are tracked.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isNotedAnew = false
     private var notedElements: [ElementChange] = []
@@ -65,7 +65,7 @@ struct OverlaidRows: Rows {
 
     mutating func forgetTime() { memory.time = 0 }
 
-    /// Begins to note changes, or ends it.
+    /// Turns change tracking on or off.
     mutating func noteChanges(_ isWanted: Bool) {
         guard isWanted != (noted != nil) else { return }
         noted = isWanted ? [] : nil
@@ -101,7 +101,7 @@ struct OverlaidRows: Rows {
             return byteCount <= cache.bytesMax
         }
         memory.batches = Array(memory.batches.prefix(min(max(kept.count, 1), Self.batchesMax)))
-        memory.hidesFile = batch.isAnew
+        memory.hidesFile = batch.clearsAllRows
         memory.ends.keep { collection in memory.batches.contains { $0.elements[collection] != nil } }
         return batch
     }
@@ -125,7 +125,7 @@ struct OverlaidRows: Rows {
         return (memory.changes[key] ?? batched(key)).map(\.row)
     }
 
-    private func batched(_ key: HashedKey) -> RowChange? { memory.changes.isAnew ? nil : memory.batches.first?[key] }
+    private func batched(_ key: HashedKey) -> RowChange? { memory.changes.clearsAllRows ? nil : memory.batches.first?[key] }
 
     /// Whether memory has the key's string, or knows that the key does not exist.
     func holdsString(of key: [UInt8]) -> Bool { held(HashedKey(key)).map { $0?.kind == nil } ?? false }
@@ -173,7 +173,7 @@ struct OverlaidRows: Rows {
     mutating func put(_ key: [UInt8], _ content: RowContent, _ expiry: Expiry, _ slot: UInt64) throws {
         let kind = content.kind
         let hashed = HashedKey(key)
-        var (found, writtenID) = try standing(hashed)
+        var (found, writtenID) = try currentRow(hashed)
         note(key, isRemoved: false, isNew: found.map { isDue($0.keyExpiresAt, at: memory.time) } ?? true)
         if let old = found, old.kind != kind || isDue(old.keyExpiresAt, at: memory.time) {
             try remove(old, hashed, writtenID: writtenID)
@@ -208,7 +208,7 @@ struct OverlaidRows: Rows {
 
     mutating func remove(_ key: [UInt8]) throws -> Bool {
         let key = HashedKey(key)
-        let (found, writtenID) = try standing(key)
+        let (found, writtenID) = try currentRow(key)
         guard let found else { return false }
         note(key.bytes, isRemoved: true)
         try remove(found, key, writtenID: writtenID)
@@ -229,7 +229,7 @@ struct OverlaidRows: Rows {
     }
 
     mutating func removeAll() {
-        memory.changes = RowChanges(after: memory.largestID, isAnew: true)
+        memory.changes = RowChanges(after: memory.largestID, clearsAllRows: true)
         if noted != nil { (noted, isNotedAnew, notedElements) = ([], true, []) }
         cache.removeAll()
         memory.hidesFile = true
@@ -239,7 +239,7 @@ struct OverlaidRows: Rows {
         if memory.expiring != nil { memory.expiring = .ofNone }
     }
 
-    /// Only the last change of a key counts: one that is written anew has not been removed.
+    /// Only the last change of a key counts: one that is written again has not been removed.
     mutating func note(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
         guard noted != nil else { return }
         let earlier = noted?.last?.key == key ? noted?.removeLast() : nil
@@ -251,7 +251,7 @@ struct OverlaidRows: Rows {
     }
 
     /// The key's current row, and the id of its row in the file once everything before the current changes is written there.
-    func standing(_ key: HashedKey) throws(SQLiteError) -> (row: StoredRow?, writtenID: UInt64?) {
+    func currentRow(_ key: HashedKey) throws(SQLiteError) -> (row: StoredRow?, writtenID: UInt64?) {
         if let change = memory.changes[key] { return (change.row.map(StoredRow.init), change.writtenID) }
         if let row = cache.row(of: key) { return (row.map(StoredRow.init), row?.id) }
         if let change = batched(key) { return (change.row.map(StoredRow.init), change.row?.id) }
@@ -268,7 +268,7 @@ struct OverlaidRows: Rows {
     }
 
     /// What was written since all rows were last removed, or all that is in memory. Newest first.
-    var layers: [RowChanges] { [memory.changes] + memory.batches.prefix(memory.changes.isAnew ? 0 : 1) }
+    var layers: [RowChanges] { [memory.changes] + memory.batches.prefix(memory.changes.clearsAllRows ? 0 : 1) }
 
     /// The keys of the file and those made since, merged by id. A key that is in several places is returned once.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] {

@@ -1,6 +1,6 @@
-/// The current rows of the keys that were used lately. Each change of a row also goes here, so what it says needs no other look-up.
+/// The current rows of the keys that were used lately. The cache is write-through, so a cache hit needs no other look-up.
 ///
-/// Where room is needed, a hand goes round the keys, and drops those that nobody has used since it last came by (the clock algorithm).
+/// It evicts by the clock algorithm: a hand sweeps the keys, and drops those that were not used since its last pass.
 final class RowCache {
     private struct Entry {
         /// Nil if the key does not exist.
@@ -18,18 +18,18 @@ final class RowCache {
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// Nil if the key is not known here, and `.some(nil)` if it is known not to exist.
+    /// Nil for a cache miss, and `.some(nil)` if it is known not to exist.
     func row(of key: HashedKey) -> HeldRow?? {
-        guard let place = entries.place(of: key) else { return nil }
-        entries.values[place].isUsed = true
-        return .some(entries.values[place].row)
+        guard let index = entries.index(of: key) else { return nil }
+        entries.values[index].isUsed = true
+        return .some(entries.values[index].row)
     }
 
     func put(_ row: HeldRow?, at key: HashedKey) {
         byteCount += row?.value.count ?? 0
-        if let place = entries.place(of: key) {
-            byteCount -= entries.values[place].row?.value.count ?? 0
-            entries.values[place].row = row
+        if let index = entries.index(of: key) {
+            byteCount -= entries.values[index].row?.value.count ?? 0
+            entries.values[index].row = row
         } else {
             _ = entries.update(Entry(row: row), for: key)
             byteCount += Self.entryBytes + key.bytes.count

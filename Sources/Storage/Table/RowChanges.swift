@@ -3,7 +3,7 @@ import KeyValue
 /// A row that is held in memory.
 struct HeldRow: Sendable {
     let id: UInt64
-    /// Of a collection, its bytes.
+    /// For a collection, its encoded header.
     let value: [UInt8]
     /// Nil for a string.
     let kind: Collection.Kind?
@@ -38,13 +38,13 @@ struct RowChanges: Sendable {
     /// The largest id of a row before these changes. A collection with a higher number was made since.
     let largestIDBefore: UInt64
     /// All rows from before these changes are gone.
-    let isAnew: Bool
+    let clearsAllRows: Bool
     /// Some row expires.
     private(set) var hasExpiring = false
 
-    init(after largestID: UInt64, isAnew: Bool = false) {
+    init(after largestID: UInt64, clearsAllRows: Bool = false) {
         largestIDBefore = largestID
-        self.isAnew = isAnew
+        self.clearsAllRows = clearsAllRows
     }
 
     struct MadeRow: Sendable {
@@ -109,7 +109,7 @@ struct RowChanges: Sendable {
     }
 
     /// The rows to insert into the file, or to update there. They ascend by id, because neighbours share pages.
-    var standing: some Sequence<(key: [UInt8], row: HeldRow, isInserted: Bool)> {
+    var upserts: some Sequence<(key: [UInt8], row: HeldRow, isInserted: Bool)> {
         let (keys, changes) = (byKey.keys, byKey.values)
         // Two numbers are sorted much faster than a row with its references.
         var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }

@@ -6,14 +6,14 @@ struct RowWriter: ~Copyable {
     private let insert: Statement
     private let update: Statement
     /// For a row that never expires, before and after. It leaves the index of those that expire alone.
-    private let updateLasting: Statement
+    private let updatePersistent: Statement
     private let delete: Statement
     private let putElement: Statement
     private let deleteElement: Statement
     private let deleteElements: Statement
     private let deleteLater: Statement
 
-    /// The elements of a larger collection go in steps.
+    /// The elements of a larger collection are deleted in steps.
     private static let deletedAtOnceMax: UInt64 = 1000
 
     init(_ connection: borrowing Connection) throws(SQLiteError) {
@@ -24,7 +24,7 @@ struct RowWriter: ~Copyable {
             """)
         let update = try connection.prepare(
             "UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4, expires_at = ?6 WHERE id = ?5")
-        let updateLasting = try connection.prepare(
+        let updatePersistent = try connection.prepare(
             "UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4 WHERE id = ?5 AND expires_at IS NULL")
         let delete = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
         let putElement = try connection.prepare(
@@ -37,7 +37,7 @@ struct RowWriter: ~Copyable {
         let deleteLater = try connection.prepare("INSERT OR IGNORE INTO removed_collections (collection) VALUES (?1)")
         self.insert = insert
         self.update = update
-        self.updateLasting = updateLasting
+        self.updatePersistent = updatePersistent
         self.delete = delete
         self.putElement = putElement
         self.deleteElement = deleteElement
@@ -47,14 +47,14 @@ struct RowWriter: ~Copyable {
 
     /// Throws `corrupt` if a row is missing that the changes depend on.
     borrowing func write(_ changes: RowChanges, _ connection: borrowing Connection) throws(SQLiteError) {
-        // SQLite then gives the pages back without a look at the rows.
-        if changes.isAnew { try connection.execute("DELETE FROM key_values; DELETE FROM elements; DELETE FROM removed_collections") }
+        // SQLite then frees the pages without reading the rows.
+        if changes.clearsAllRows { try connection.execute("DELETE FROM key_values; DELETE FROM elements; DELETE FROM removed_collections") }
         // Deletes come first. A key that was removed and made again has another id, and the table may hold it only once.
         for id in changes.removedIDs {
             try delete.bind(id, at: 1)
             try Self.runOnce(delete, id)
         }
-        for (key, row, isInserted) in changes.standing {
+        for (key, row, isInserted) in changes.upserts {
             if isInserted {
                 try key.span.withUnsafeBytes { (key) throws(SQLiteError) in
                     try insert.bind(key, at: 1)
@@ -63,7 +63,7 @@ struct RowWriter: ~Copyable {
                     try Self.run(insert, row)
                 }
             } else {
-                if row.expiresAt == nil, try Self.isWritten(row, by: updateLasting) { continue }
+                if row.expiresAt == nil, try Self.isWritten(row, by: updatePersistent) { continue }
                 try Self.run(update, row)
             }
         }

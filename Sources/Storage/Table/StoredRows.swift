@@ -20,8 +20,8 @@ struct StoredRow: Hashable, Sendable {
 final class StoredRows {
     private let path: String
     private let vfs: String?
-    /// Pages are read where the system has them in memory, which suits the many look-ups at a start. The danger is that the process ends without a message
-    /// if somebody truncates a mapped file.
+    /// Whether the file is memory-mapped, which suits the many look-ups at a start. The danger is that the process ends without a message
+    /// if another program truncates a mapped file.
     private var isMapped: Bool
     private var reader: RowReader?
     private var cacheBytes = 16 << 20
@@ -147,7 +147,7 @@ private final class RowReader {
 
     func unmap() throws(SQLiteError) { try connection.execute("PRAGMA mmap_size = 0") }
 
-    /// Somebody may have put another file, or an older copy, in the place of a closed one.
+    /// A closed file may have been replaced by another file or an older copy.
     func check(isAtLeast state: TableState) throws(SQLiteError) {
         let select = try connection.prepare("SELECT incarnation, generation, applied_up_to FROM state")
         guard try select.step(), select.text(0) == state.incarnation.description, select.unsigned(1) == state.generation,
@@ -182,7 +182,7 @@ private final class RowReader {
         }
     }
 
-    /// Also of a collection that has expired: the column may have the time of a hash's field instead of the key's.
+    /// Also of a collection that has expired: the column may hold the expiry time of a hash's field instead of the key's.
     func length(of key: [UInt8], at time: UInt64) throws(SQLiteError) -> (length: Int, isString: Bool)? {
         try selectLength.binding(key, at: 1) { () throws(SQLiteError) in
             guard try selectLength.step() else { return nil }

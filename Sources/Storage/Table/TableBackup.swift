@@ -12,7 +12,7 @@ struct TableBackup: ~Copyable {
     /// `path` is free. The file there becomes a database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(SQLiteError) {
         let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs)
-        // Nobody else sees the file before it is complete and synced.
+        // No other connection sees the file before it is complete and synced.
         try destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -4096")
         backup = try Backup(from: table, to: destination)
         self.destination = destination

@@ -44,7 +44,7 @@ enum TableCheck {
 
     /// The elements of each collection have to be those whose checksums its key's row sums up.
     private static func elementProblems(of connection: borrowing Connection) throws(SQLiteError) -> [String] {
-        // A file of an older release has none, and may be checked before it is brought up to date.
+        // A file of an older release has none, and may be checked before it is migrated.
         guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'elements'") == 1 else { return [] }
         var missing: [UInt64: UInt64] = [:]
         let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")

@@ -8,17 +8,17 @@ extension TableFile {
 
     enum ShrinkingStep { case notNeeded, hasMore, last }
 
-    /// `isPressed` means that the disk has no room, so that every page counts. Otherwise some free pages are kept for new rows.
-    mutating func shrink(isPressed: Bool) throws(StorageError) -> ShrinkingStep {
+    /// `isLowOnSpace` means that the disk is full, so that every page counts. Otherwise some free pages are kept for new rows.
+    mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkingStep {
         guard waiting.isEmpty else { return .notNeeded }
         do throws(SQLiteError) {
             if try removeSomeElements() { return .hasMore }
-            guard try hasMuchFree(isPressed: isPressed) else { return .notNeeded }
+            guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
             // A copy that is under way would have to follow each page that moves.
             if backup != nil { return .hasMore }
             guard try gate.isOpen(connection) else { return .notNeeded }
             try connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
-            return try hasMuchFree(isPressed: isPressed) ? .hasMore : .last
+            return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
         } catch {
             // The next batch deals with the obstacle.
             guard StorageObstacle(error) != nil else { throw StorageError(error, path: path) }
@@ -44,9 +44,9 @@ extension TableFile {
         return true
     }
 
-    private borrowing func hasMuchFree(isPressed: Bool) throws(SQLiteError) -> Bool {
+    private borrowing func hasManyFreePages(isLowOnSpace: Bool) throws(SQLiteError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
-        if isPressed { return free > 0 }
+        if isLowOnSpace { return free > 0 }
         return try free > max(Int64(freePagesKept), (connection.integer("PRAGMA page_count") ?? 0) / 4)
     }
 }

@@ -26,7 +26,7 @@ struct TableFile: ~Copyable {
     /// How many passes of the scrub in a row have found the table unchanged.
     private var idlePasses = 0
     private var scrubbedUpTo = Slot.none
-    /// Batches that are not written yet, in their order, because an obstacle prevents the first.
+    /// Batches that are not written yet, in order, because an obstacle prevents the first.
     var waiting: [TableBatch] = []
     let gate: LogGate
     /// The file may have elements of collections that were deleted.
@@ -101,7 +101,7 @@ struct TableFile: ~Copyable {
         return expected
     }
 
-    /// What the file has beside the rows.
+    /// The state machine's state other than the rows.
     func machine() throws(StorageError) -> StateMachine {
         let records = try SessionRows.read(connection, path)
         let absentKeys = try AbsentKeyRows.read(connection, path)
@@ -123,10 +123,10 @@ struct TableFile: ~Copyable {
         try stored(path) { () throws(SQLiteError) in try connection.limitCache(byteCount: byteCount) }
     }
 
-    /// Throws if somebody has deleted the file or its write-ahead log. Call it outside of any transaction.
+    /// Throws if the file or its write-ahead log was deleted. Call it outside of any transaction.
     mutating func checkNames() throws(StorageError) { try watch.check(connection) }
 
-    /// Returns how many times the usual interval lies before the next step. While the table does not change, each pass comes later than the one
+    /// Returns the delay of the next step, in multiples of the usual interval. While the table does not change, each pass comes later than the one
     /// before.
     mutating func scrubSomeRows() throws(StorageError) -> Int64 {
         let isThrough = try stored(path) { () throws(SQLiteError) in try scrub.step() }
@@ -142,7 +142,7 @@ struct TableFile: ~Copyable {
         guard idlePasses >= passes, waiting.isEmpty, backup == nil else { return nil }
         try checkNames()
         guard try Database.emptyLog(connection, path) else { return nil }
-        // Readers take a file without a log for one that is not in use.
+        // Readers assume that a file without a log is not in use.
         try stored(path) { () throws(SQLiteError) in try connection.keepLogAtClosing() }
         return Closed(path: path, state: state)
     }
@@ -184,7 +184,7 @@ struct TableFile: ~Copyable {
             throw StorageError(error, path: path)
         }
         guard let checkpoint, checkpoint.isComplete else { return nil }
-        // Whoever opens the file next reads the whole log, so empty it. If a reader stays, that happens another time.
+        // The next open reads the whole log, so empty it. If a reader prevents that, a later checkpoint does it.
         if checkpoint.frames >= framesKept {
             do throws(SQLiteError) {
                 _ = try connection.checkpoint(.truncate)

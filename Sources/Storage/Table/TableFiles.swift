@@ -18,7 +18,7 @@ struct TableFiles: Sendable {
         try fileSystem.names(in: directory).compactMap { ReplicaDirectory.tableGeneration(ofName: $0[...]) }
     }
 
-    /// A generation that no file has, nor a companion file that SQLite has left: the new table must not take that for its own.
+    /// A generation that no file has, nor a companion file that SQLite has left: the new table must not mistake that for its own.
     func nextGeneration(above generation: UInt64) throws(StorageError) -> UInt64 {
         let names = try fileSystem.names(in: directory)
         let taken = names.compactMap { (name) -> UInt64? in
@@ -28,8 +28,8 @@ struct TableFiles: Sendable {
         return max(generation, taken.max() ?? 0) + 1
     }
 
-    /// Makes the file at `path`, which nobody has open, the next generation's table. On return it is durable under its name. The ledger does not name
-    /// it yet.
+    /// Makes the file at `path`, which no connection has open, the next generation's table. On return it is durable under its name. The ledger does
+    /// not name it yet.
     func adopt(
         _ path: String, as expected: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
     ) throws(StorageError) -> TableState {
@@ -42,7 +42,7 @@ struct TableFiles: Sendable {
         return state
     }
 
-    /// Call it once the ledger names another table and nobody in this process has this one open. The companion files go first, so that none is left
+    /// Call it once the ledger names another table and this process has closed this one. The companion files go first, so that none is left
     /// behind.
     func delete(_ path: String) throws(StorageError) {
         for companion in Self.companions { try fileSystem.delete(path + companion) }

@@ -3,7 +3,7 @@ import Paxos
 import Replica
 import SQLite
 
-/// Finds, or makes again, a replica's table at a start. Unless there is damage, it reads the end of the log and what SQLite reads to open a file, and
+/// Opens or rebuilds a replica's table at a start. Unless there is damage, it reads the end of the log and what SQLite reads to open a file, and
 /// never all rows.
 struct TableRecovery: Sendable {
     let directory: String
@@ -56,7 +56,7 @@ struct TableRecovery: Sendable {
             } catch {
                 guard error.kind == .damaged, !isMadeAgain else { throw error }
                 isMadeAgain = true
-                table = try another(&ledger, instead: error.description)
+                table = try rebuild(&ledger, instead: error.description)
             }
         }
         return Recovered(file: table.file, memory: table.applied.memory, rest: rest, leastSlot: leastSlot)
@@ -70,7 +70,7 @@ struct TableRecovery: Sendable {
         return least
     }
 
-    /// The ledger's own table. If it can't be used, another one takes its place: from one of the replica's own snapshots, or empty.
+    /// The ledger's own table. If it can't be used, a new one replaces it: from one of the replica's own snapshots, or empty.
     private mutating func table(_ ledger: inout LedgerFile) throws(StorageError) -> sending OpenTable {
         let generation = ledger.acceptor.tableGeneration
         let path = ReplicaDirectory.tablePath(directory, generation: generation)
@@ -79,7 +79,7 @@ struct TableRecovery: Sendable {
         if !exists, ledger.acceptor.chosenUpTo == .none, try files.nextGeneration(above: 0) <= generation {
             return try open(expected(generation, ledger))
         }
-        guard exists else { return try another(&ledger, instead: "\(path) is missing") }
+        guard exists else { return try rebuild(&ledger, instead: "\(path) is missing") }
         let log = try ReplicaDirectory.renewedLog(
             ofTable: path, medium.fileSystem, executor: writerExecutor, failed: handlers.failed)
         var table: OpenTable
@@ -87,18 +87,18 @@ struct TableRecovery: Sendable {
             table = try open(expected(generation, ledger))
         } catch {
             guard error.kind == .damaged else { throw error }
-            return try another(&ledger, instead: error.description)
+            return try rebuild(&ledger, instead: error.description)
         }
         try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
         // Without a log, the file is all that there is.
-        if !log.isEmpty, let problem = try mixture(in: table.file, isCut: log.losesCommits) {
-            return try another(&ledger, instead: problem)
+        if !log.isEmpty, let problem = try inconsistency(in: table.file, isCut: log.losesCommits) {
+            return try rebuild(&ledger, instead: problem)
         }
         if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo {
             let place = "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
-            return try another(&ledger, instead: "\(path) is too old: \(place)")
+            return try rebuild(&ledger, instead: "\(path) is too old: \(place)")
         }
-        // The checkpoint restarts the log. Otherwise the next start could take this process's frames for damaged, because of the old frames after
+        // The checkpoint restarts the log. Otherwise the next start could mistake this process's frames for damage, because of the old frames after
         // them.
         if log.hasTornTail { _ = try table.file.checkpoint(isWanted: true) }
         return table
@@ -107,9 +107,9 @@ struct TableRecovery: Sendable {
     /// Returns the reason not to use the table. Nil if all of its pages belong to one state.
     ///
     /// A loss of power may take any part of a write-ahead log since its last sync. SQLite then cuts the log at the first missing frame. What remains
-    /// is an older state. It is whole, since nothing unsynced was copied into the file. Damage to what was synced looks the same, but may leave pages
+    /// is an older state. It is consistent, since nothing unsynced was copied into the file. Damage to what was synced looks the same, but may leave pages
     /// of two states.
-    private func mixture(in table: borrowing TableFile, isCut: Bool) throws(StorageError) -> String? {
+    private func inconsistency(in table: borrowing TableFile, isCut: Bool) throws(StorageError) -> String? {
         if let copied = try copiedUpTo(table.path), copied > table.committedUpTo {
             return "\(table.path)-wal is damaged: it stands at slot \(table.committedUpTo), and the file beneath it at slot \(copied)"
         }
@@ -149,7 +149,7 @@ struct TableRecovery: Sendable {
     }
 
     /// Makes another table, under a new name. The old table's write-ahead log, or a shell that has the old table open, must not meet the new file.
-    private mutating func another(_ ledger: inout LedgerFile, instead reason: String) throws(StorageError) -> sending OpenTable {
+    private mutating func rebuild(_ ledger: inout LedgerFile, instead reason: String) throws(StorageError) -> sending OpenTable {
         if let slot = try adoptOwnSnapshot(&ledger) {
             handlers.noticed("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
             return try open(expected(ledger.acceptor.tableGeneration, ledger))

@@ -1,12 +1,12 @@
 import SQLite
 
-/// Some keys of a table's file, each with the bytes that it stands for. The work is bounded, whatever the size of the table.
+/// Some keys of a table's file, each with the bytes that it represents. The work is bounded, whatever the size of the table.
 package enum TableSample {
-    /// The row ids are cut into so many runs, and the first rows of each run stand for all of it.
+    /// The row ids are cut into so many runs, and the first rows of each run represent the whole run.
     private static let runsMax: Int64 = 2048
     private static let rowsPerRun = 8
 
-    /// The row of a collection is short, and begins with its number and its length. `kind` lies behind the value, so to ask for it would
+    /// The row of a collection is short, and begins with its number and its length. `kind` is stored after the value, so selecting it would
     /// read all pages of a long string.
     private static let rowsOfRun = """
         SELECT id, substr(key, 1, 1024), 32 + 2 * length(key) + length(value) + CASE WHEN length(value) > 1024 THEN 0 WHEN kind = 0 THEN 0 ELSE

@@ -1,7 +1,7 @@
 import KeyValue
 import SQLite
 
-/// Reads all rows of a table again and again, a few at a time. So it finds what the disk has changed before somebody needs it.
+/// Reads all rows of a table again and again, a few at a time. So it finds what the disk has changed before a client needs it.
 struct TableScrub: ~Copyable {
     private let page: Statement
     private let elements: Statement

@@ -2,7 +2,7 @@ import KeyValue
 import Paxos
 import SQLite
 
-/// The table's `state` row: whose table it is, and which slot it has reached.
+/// The table's `state` row: the table's owner, and which slot it has reached.
 struct TableState: Hashable {
     let owner: ReplicaOwner
     let incarnation: Incarnation

@@ -4,13 +4,13 @@ import SQLite
 
 /// The table's part in making and installing snapshots, on its own executor.
 extension TableStore {
-    /// Copies the table, with everything applied by now, to `path`, which is free. It copies in steps, with other work between them. If there is no
-    /// room, or if a lock stays, `then` gets an error. That ends the copy and nothing else.
+    /// Copies the table, with everything applied by now, to `path`, which is free. It copies in steps, with other work between them. If the disk is
+    /// full, or a lock persists, `then` gets an error. That ends the copy and nothing else.
     func makeSnapshot(at path: String, then: @escaping @Sendable (Result<SnapshotPoint, StorageError>) -> Void) {
         flush { [writer] in writer.stepSnapshot(at: path, begins: true, then) }
     }
 
-    /// Gives up a table that differs from what a quorum has. The next start makes it again.
+    /// Abandons a table that differs from a quorum's. The next start rebuilds it.
     func giveUp(_ reason: String) {
         executor.enqueue { [self] in
             _ = table.perform { (table) throws(StorageError) -> Void in throw StorageError(.damaged, "\(table.path) \(reason)") }
@@ -28,9 +28,9 @@ extension TableStore {
         }
     }
 
-    /// Makes the file at `path`, which the ledger names, the table, and closes the old one. It waits if something is in the way.
+    /// Makes the file at `path`, which the ledger names, the table, and closes the old one. It waits while a lock or a full disk blocks it.
     ///
-    /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for room, that batch goes with the
+    /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that batch goes with the
     /// old file.
     func switchOver(to path: String, _ expected: TableState, then: @escaping @Sendable (_ oldPath: String) -> Void) {
         writer.switchOver(to: path, expected) { [self] state, machine in

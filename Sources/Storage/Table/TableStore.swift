@@ -5,7 +5,7 @@ import SQLite
 import Synchronization
 
 /// A replica's table on its own executor. It applies chosen entries in memory, over the file, and answers reads. `TableWriter` writes the file on
-/// another executor. So neither waits for the file, unless a write takes so long that memory holds as much as it may.
+/// another executor. So neither waits for the file, unless a write takes so long that memory fills up.
 package final class TableStore: TablePort, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
@@ -19,7 +19,7 @@ package final class TableStore: TablePort, Sendable {
     /// How long an applied entry stays in memory alone, while few entries come. What is lost with the process is replayed from the ledger.
     private static let writeInterval = TimeSpan.milliseconds(100)
 
-    /// If the table turns out to be damaged, `ledger` gives it up before the process ends.
+    /// If the table turns out to be damaged, `ledger` abandons it before the process ends.
     init(
         _ table: consuming sending AppliedTable, file: consuming sending TableFile, ledger: LedgerStore, nodeDirectory: String,
         medium: StorageMedium, executor: any StorageExecutor, writerExecutor: any StorageExecutor, handlers: StorageHandlers
@@ -29,7 +29,7 @@ package final class TableStore: TablePort, Sendable {
         self.medium = medium
         let failed: @Sendable (StorageError) -> Void = { error in
             guard error.kind == .damaged else { return handlers.failed(error) }
-            ledger.giveTableUp(error)
+            ledger.abandonTable(error)
         }
         let guarded = GuardedFile(table, failed: failed)
         self.table = guarded
@@ -48,7 +48,7 @@ package final class TableStore: TablePort, Sendable {
     package func apply(_ entries: [SlottedEntry]) {
         // An election alone must not give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
-        guard !entries.isEmpty, !isDoneAtOnce(.apply(entries), count: entries.count) else { return }
+        guard !entries.isEmpty, !runInline(.apply(entries), count: entries.count) else { return }
         executor.enqueue { [self] in take([.apply(entries)]) }
     }
 
@@ -58,19 +58,19 @@ package final class TableStore: TablePort, Sendable {
 
     package func read(_ queries: [Query], at time: ReadTime) {
         noteUse()
-        guard !queries.isEmpty, !isDoneAtOnce(.read(queries, time), count: queries.count) else { return }
+        guard !queries.isEmpty, !runInline(.read(queries, time), count: queries.count) else { return }
         executor.enqueue { [self] in take([.read(queries, time)]) }
     }
 
-    /// Does brief work on the caller's thread if no other work waits. To wake the table's thread, and be woken by it, would take longer.
-    private func isDoneAtOnce(_ work: TableWork, count: Int) -> Bool {
+    /// Does brief work on the caller's thread if no other work waits. Two thread switches would take longer.
+    private func runInline(_ work: TableWork, count: Int) -> Bool {
         guard count <= AppliedTable.briefCountMax else { return false }
         return executor.runIfIdle {
-            let after = table.perform { (table) throws(StorageError) -> TableAfterwork? in
+            let after = table.perform { (table) throws(StorageError) -> TableFollowUp? in
                 guard table.isBrief(work) else { return nil }
-                var after = TableAfterwork()
+                var after = TableFollowUp()
                 try perform([work], &table, &after)
-                // To take a batch frees the one before, which is not brief.
+                // Taking a batch frees the one before, which is not brief.
                 if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in takeBacklog() } } }
                 after.needsInterval = table.beginsInterval()
                 return after
@@ -107,14 +107,14 @@ package final class TableStore: TablePort, Sendable {
     /// Calls `then` on the writer's executor, once everything that was applied before is in the file.
     func flush(then: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
-            carryOn { (table) throws(StorageError) in
+            runWithFollowUp { (table) throws(StorageError) in
                 table.flush(then: then)
-                return TableAfterwork()
+                return TableFollowUp()
             }
         }
     }
 
-    /// Makes the table durable while the disk has no room. Then the log's rows can be deleted, which makes some. It is called again and again.
+    /// Makes the table durable while the disk is full. Then the log's rows can be deleted, which frees space. It is called repeatedly.
     func makeDurable() {
         writer.executor.enqueue { [writer] in writer.checkpointWithoutRoom() }
         guard !isFlushing.exchange(true, ordering: .relaxed) else { return }
@@ -124,10 +124,10 @@ package final class TableStore: TablePort, Sendable {
         }
     }
 
-    /// Call it on the executor. Work that comes while nothing can be applied has to wait, because everything is answered in its order.
+    /// Call it on the executor. Work that comes while nothing can be applied has to wait, because everything is answered in order.
     func take(_ works: [TableWork]) {
-        carryOn { (table) throws(StorageError) in
-            var after = TableAfterwork()
+        runWithFollowUp { (table) throws(StorageError) in
+            var after = TableFollowUp()
             try perform(works, &table, &after)
             return after
         }
@@ -136,15 +136,15 @@ package final class TableStore: TablePort, Sendable {
     /// Call it on the executor. It continues with the work that had to wait.
     func takeBacklog() {
         guard !table.isClosing else { return }
-        carryOn { (table) throws(StorageError) in
-            var after = TableAfterwork()
+        runWithFollowUp { (table) throws(StorageError) in
+            var after = TableFollowUp()
             try perform(table.takeBacklog(), &table, &after)
             return after
         }
     }
 
-    /// Runs `body`, and then does what that has made due. The handlers that it calls may enqueue more work at once.
-    private func carryOn(_ body: (inout AppliedTable) throws(StorageError) -> TableAfterwork) {
+    /// Runs `body`, and then its follow-up work. The handlers that it calls may enqueue more work at once.
+    private func runWithFollowUp(_ body: (inout AppliedTable) throws(StorageError) -> TableFollowUp) {
         let after = table.perform { (table) throws(StorageError) in
             var after = try body(&table)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
@@ -157,7 +157,7 @@ package final class TableStore: TablePort, Sendable {
         if let after { finish(after) }
     }
 
-    private func finish(_ after: TableAfterwork) {
+    private func finish(_ after: TableFollowUp) {
         for event in after.events { handlers.completed(event) }
         if let batch = after.batch { writer.write(batch) { [self] in executor.enqueue { [self] in batchIsWritten() } } }
         if after.needsInterval { runInterval() }
@@ -165,9 +165,9 @@ package final class TableStore: TablePort, Sendable {
     }
 
     private func batchIsWritten() {
-        carryOn { (table) throws(StorageError) in
+        runWithFollowUp { (table) throws(StorageError) in
             table.batchIsWritten()
-            var after = TableAfterwork()
+            var after = TableFollowUp()
             try perform(table.takeBacklog(), &table, &after)
             return after
         }
@@ -175,14 +175,14 @@ package final class TableStore: TablePort, Sendable {
 
     private func runInterval() {
         executor.enqueue(after: Self.writeInterval) { [weak self] in
-            self?.carryOn { (table) throws(StorageError) in
+            self?.runWithFollowUp { (table) throws(StorageError) in
                 table.intervalHasPassed()
-                return TableAfterwork()
+                return TableFollowUp()
             }
         }
     }
 
-    private func perform(_ works: [TableWork], _ table: inout AppliedTable, _ after: inout TableAfterwork) throws(StorageError) {
+    private func perform(_ works: [TableWork], _ table: inout AppliedTable, _ after: inout TableFollowUp) throws(StorageError) {
         for (index, work) in works.enumerated() {
             guard !table.isWaiting, table.backlog.isEmpty else {
                 table.backlog += works[index...]
@@ -206,7 +206,7 @@ package final class TableStore: TablePort, Sendable {
     }
 
     private func apply(
-        _ entries: [SlottedEntry], isAnswered: Bool, _ table: inout AppliedTable, _ after: inout TableAfterwork
+        _ entries: [SlottedEntry], isAnswered: Bool, _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) {
         table.noteChanges(isAnswered && reportsChanges.load(ordering: .relaxed))
         // A snapshot may have replaced the table since, and may include some of the entries.
@@ -225,7 +225,7 @@ package final class TableStore: TablePort, Sendable {
     }
 }
 
-/// Work for a table, which is done in its order.
+/// Work for a table, which is done in order.
 enum TableWork: Sendable {
     case apply([SlottedEntry])
     /// Entries whose commands need no answer.
@@ -239,7 +239,7 @@ enum TableWork: Sendable {
 }
 
 /// What is done once the table is free for other work again.
-private struct TableAfterwork: Sendable {
+private struct TableFollowUp: Sendable {
     var events: [StorageEvent] = []
     var batch: TableBatch?
     var needsInterval = false

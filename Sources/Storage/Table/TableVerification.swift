@@ -2,9 +2,9 @@ import Paxos
 import SQLite
 
 /// Reads a replica's whole table and reports everything that it finds. It changes nothing. The replica's node must be stopped and unable to start
-/// meanwhile: the caller holds the node's `LOCK`. A table can always be made again, from the log or by a peer.
+/// meanwhile: the caller holds the node's `LOCK`. A table can always be rebuilt, from the log or from a peer's snapshot.
 package enum TableVerification {
-    /// `directory` is the replica's (`DIR/shard`). Returns nothing if the ledger can't be read, since nobody knows then which table is the replica's.
+    /// `directory` is the replica's (`DIR/shard`). Returns nothing if the ledger can't be read, since only the ledger names the replica's table.
     package static func findings(inReplica directory: String) -> [Finding] {
         do throws(StorageError) {
             let ledgerPath = ReplicaDirectory.ledgerPath(directory)

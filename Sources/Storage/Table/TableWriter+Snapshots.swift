@@ -2,7 +2,7 @@ import KeyValue
 import Paxos
 import SQLite
 
-/// The part of a table's writer in snapshots. It copies the file, and puts another one in its place.
+/// The part of a table's writer in snapshots. It copies the file, and replaces it with another one.
 extension TableWriter {
     /// Call it on the executor.
     func stepSnapshot(at path: String, begins: Bool, _ then: @escaping @Sendable (Result<SnapshotPoint, StorageError>) -> Void) {
@@ -22,7 +22,7 @@ extension TableWriter {
         executor.enqueue { [self] in stepSnapshot(at: path, begins: false, then) }
     }
 
-    /// Replaces the open file, and its state, with the file at `path`. It tries again if something is in the way.
+    /// Replaces the open file, and its state, with the file at `path`. It retries while a lock or a full disk blocks it.
     func switchOver(to path: String, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void) {
         executor.enqueue { [self] in
             let found: (TableState, StateMachine)?? = file.perform { (file) throws(StorageError) in

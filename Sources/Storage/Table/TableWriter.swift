@@ -5,7 +5,7 @@ import Synchronization
 
 /// Writes a table's batches into its file, on its own executor. Between batches it makes checkpoints, and copies, shrinks and scrubs the file.
 ///
-/// If an obstacle prevents a batch (a lock, a reader, no room), nothing was written. The writer waits and tries again.
+/// If an obstacle prevents a batch (a lock, a reader, a full disk), nothing was written. The writer waits and tries again.
 final class TableWriter: Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
@@ -44,7 +44,7 @@ final class TableWriter: Sendable {
         spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, failed: failed)
-        // The next replica that opens can use this one's memory, and the elections need not share the processors with upkeep.
+        // The next replica that opens can use this one's memory, and the elections need not share the processors with maintenance.
         if medium.limits.closesAtStart, (try? medium.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax, closeIfIdle(passes: 0)
         {
             executor.enqueue(after: Self.lateUpkeep + .milliseconds(60 * spread)) { [weak self] in
@@ -67,12 +67,12 @@ final class TableWriter: Sendable {
                 return file.waiting.count == 1
             }
             if isFirst == true { writeFirst(written) }
-            giveMemoryBack(afterBatchOf: batch.rows.valueBytes)
+            releaseMemory(afterBatchOf: batch.rows.valueBytes)
         }
     }
 
     /// A load of many rows, such as a split, leaves much free memory behind. While it lasts, that memory is used again.
-    private func giveMemoryBack(afterBatchOf byteCount: Int) {
+    private func releaseMemory(afterBatchOf byteCount: Int) {
         if byteCount >= Self.largeBatchBytes { hadLargeBatch.store(true, ordering: .relaxed) }
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatch.exchange(false, ordering: .relaxed) { FreeMemory.giveBackSoon() }
     }
@@ -124,13 +124,13 @@ final class TableWriter: Sendable {
     }
 
     private func giveReserveUp() {
-        var room = DiskRoom(directory: nodeDirectory, medium)
-        _ = room.ranOut()
+        var room = DiskSpace(directory: nodeDirectory, medium)
+        _ = room.noteDiskFull()
     }
 
     /// Call it on the executor. It makes everything in the file durable, and uses the reserve for that if it has to.
     func checkpointWithoutRoom() {
-        planShrinking(isPressed: true)
+        planShrinking(isLowOnSpace: true)
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
         checkpoint(isWanted: true)
         guard file.perform({ (file) throws(StorageError) in file.lacksRoom }) == true else { return }
@@ -138,18 +138,18 @@ final class TableWriter: Sendable {
         checkpoint(isWanted: true)
     }
 
-    /// Call it after each batch, and after a start, since an earlier process may have ended in the middle of shrinking. `isPressed` means that the
+    /// Call it after each batch, and after a start, since an earlier process may have ended in the middle of shrinking. `isLowOnSpace` means that the
     /// disk has no room.
-    private func planShrinking(isPressed: Bool = false) {
+    private func planShrinking(isLowOnSpace: Bool = false) {
         guard !isShrinkingPlanned.exchange(true, ordering: .relaxed) else { return }
         executor.enqueue(after: Self.shrinkInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             isShrinkingPlanned.store(false, ordering: .relaxed)
-            let step = file.perform { (file) throws(StorageError) in try file.shrink(isPressed: isPressed) }
+            let step = file.perform { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
             guard let step, step != .notNeeded else { return }
             // A file shrinks only at a checkpoint that copies everything.
-            checkpoint(isWanted: step == .last || isPressed)
-            if step == .hasMore { planShrinking(isPressed: isPressed) } else { FreeMemory.giveBackSoon() }
+            checkpoint(isWanted: step == .last || isLowOnSpace)
+            if step == .hasMore { planShrinking(isLowOnSpace: isLowOnSpace) } else { FreeMemory.giveBackSoon() }
         }
     }
 
@@ -189,12 +189,12 @@ final class TableWriter: Sendable {
 
     /// Returns whether the file is closed now. Its next use opens it.
     private func closeIfIdle(passes: Int?) -> Bool {
-        let room = DiskRoom(directory: nodeDirectory, medium)
+        let room = DiskSpace(directory: nodeDirectory, medium)
         guard let passes, !room.isShort,
             let closed = file.perform({ (file) throws(StorageError) in try file.prepareClosing(after: passes) }), let closed
         else { return false }
         file.close { [medium] (file) throws(StorageError) in
-            room.makeRoomToOpen()
+            room.freeSpaceToOpen()
             file = try TableFile(closed, medium: medium)
         }
         handlers.completed(.tableDurable(upTo: closed.state.appliedUpTo))

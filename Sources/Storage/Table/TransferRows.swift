@@ -38,7 +38,7 @@ enum TransferRows {
 
     /// Nil for a damaged row.
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [KeyTransfer?] {
-        // A file of an older release has no such table, and may be checked before it is brought up to date.
+        // A file of an older release has no such table, and may be checked before it is migrated.
         guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'key_transfers'") == 1 else { return [] }
         let statement = try connection.prepare(
             "SELECT receiver, first_key, end_key, stage, attempt, slots_before, checksum, end_key IS NULL FROM key_transfers")

@@ -1,9 +1,9 @@
-/// Watches the room on the disk that holds a replica's files, and keeps a reserve there in the file `DIR/RESERVE`. When SQLite finds no room, the
-/// file is deleted: deletes and compaction make room, but need a little of it first (ADR 10).
+/// Watches the free space on the disk that holds a replica's files, and keeps a reserve there in the file `DIR/RESERVE`. When SQLite finds the disk
+/// full, the file is deleted: deletes and compaction free space, but need a little first (ADR 10).
 ///
-/// All replicas of a node share the file. The disk counts as full when less than the reserve is free. It has room again once the file exists, and 1.1
+/// All replicas of a node share the file. The disk counts as full when less than the reserve is free. It stops being full once the file exists, and 1.1
 /// times the reserve is free beside it.
-struct DiskRoom {
+struct DiskSpace {
     private let directory: String
     private let reservePath: String
     private let reserveBytes: UInt64
@@ -20,18 +20,18 @@ struct DiskRoom {
 
     var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserveBytes } ?? false }
 
-    /// Opening files takes a little room. On a disk that has none, deleting the reserve provides it.
-    func makeRoomToOpen() {
+    /// Opening files takes a little space. On a full disk, deleting the reserve provides it.
+    func freeSpaceToOpen() {
         guard let free = fileSystem.freeBytes(in: directory), free < reserveBytes / 8 else { return }
-        _ = fileSystem.giveRoomBack(reservePath)
+        _ = fileSystem.releaseSpace(reservePath)
     }
 
-    /// Call it now and then. Returns whether there is room if that has changed, else nil.
+    /// Call it periodically. Returns whether there is free space if that has changed, else nil.
     mutating func check() -> Bool? {
         guard let free = fileSystem.freeBytes(in: directory) else { return nil }
         var isKept = fileSystem.fileNumber(of: reservePath) != nil
         var left = free
-        if !isKept, free >= reserveBytes * 2 + reserveBytes / 10, fileSystem.takeRoom(reservePath, byteCount: reserveBytes) {
+        if !isKept, free >= reserveBytes * 2 + reserveBytes / 10, fileSystem.reserveSpace(reservePath, byteCount: reserveBytes) {
             isKept = true
             left -= reserveBytes
         }
@@ -40,9 +40,9 @@ struct DiskRoom {
         return nil
     }
 
-    /// Call it when SQLite has found no room. Returns false if there was room before, else nil.
-    mutating func ranOut() -> Bool? {
-        _ = fileSystem.giveRoomBack(reservePath)
+    /// Call it when SQLite has found the disk full. Returns false if it was not full before, else nil.
+    mutating func noteDiskFull() -> Bool? {
+        _ = fileSystem.releaseSpace(reservePath)
         return hasRoom ? change(to: false) : nil
     }
 
