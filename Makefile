@@ -21,6 +21,8 @@ SOCKETS = 'TransportTests|GatewayTests'
 RELEASED ?= ef82275
 # For `make second-opinion`, `make simulate` and `make fuzz`.
 MINUTES ?= 10
+# For `make test-damage`: the number of random ones.
+DAMAGES ?= 10
 # For `make explore`.
 SCENARIOS ?= --all
 # For `make mutants`.
@@ -33,7 +35,7 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Counts
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test released test-upgrade second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test released test-upgrade test-damage second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -78,6 +80,9 @@ test-upgrade: dependencies ## upgrade a real cluster from the last release, node
 	if [ -z "$$program" ]; then echo "skipped: no released program to upgrade from"; exit 0; fi; \
 	DECREE_RELEASED=$$program $(SWIFT) test $(LAYERS) --filter ClusterTests.upgrade
 
+test-damage: dependencies ## damage a running node's files in every listed way, and at random (options: DAMAGES=100)
+	DECREE_DAMAGES=$(DAMAGES) $(SWIFT) test $(LAYERS) --filter ClusterTests/Damaged
+
 second-opinion: dependencies ## send random commands to real nodes and to Redis, and compare (options: MINUTES=60)
 	@command -v redis-server >/dev/null || command -v redis-check-rdb >/dev/null || { echo "error: install Redis 7.0" >&2; exit 1; }
 	DECREE_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --filter ClusterTests.secondOpinion
@@ -96,9 +101,10 @@ explore: dependencies ## try everything that can happen to small groups, in ever
 mutants: dependencies ## plant known bugs in a copy, and see that each is found (options: ONLY=name)
 	scripts/mutants $(ONLY)
 
-verify: dependencies ## check formatting, layers, the tree and the planted bugs; warnings are errors
+verify: dependencies ## check formatting, layers, the tree, Python and the planted bugs; warnings are errors
 	$(SWIFT) format lint --strict --parallel --recursive $(FORMATTED)
 	scripts/check-tree
+	scripts/check-python
 	scripts/mutants --check
 	WARNINGS_AS_ERRORS=1 $(SWIFT) build --build-tests $(LAYERS)
 

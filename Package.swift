@@ -24,7 +24,6 @@ let nioSSL = Target.Dependency.product(name: "NIOSSL", package: "swift-nio-ssl")
 let asn1 = Target.Dependency.product(name: "SwiftASN1", package: "swift-asn1")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
-let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
 
 func library(_ name: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
     .target(name: name, dependencies: dependencies, resources: resources, swiftSettings: strict)
@@ -50,7 +49,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
     ],
     targets: [
         // Imports point one way, downwards: this list is the order.
@@ -103,7 +101,7 @@ let package = Package(
         library("Decree", ["KeyValue", "Sharding", "Replica", "Gateway", "ClusterFile", "Node", logging, lifecycle]),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
         .systemLibrary(name: "CEpoll"),
-        library("Bench", ["Randomness", "Processes", "CEpoll", collections, histogram]),
+        library("Bench", ["Randomness", "Processes", "RESP", "CEpoll", collections, arguments]),
         .executableTarget(name: "DecreeCLI", dependencies: ["ClusterFile", "Node", "Operator", "Bench", arguments], swiftSettings: strict),
         library("Linearizability"),
         library("Fuzzing", ["Randomness"]),
@@ -142,9 +140,9 @@ let package = Package(
         tests("Node", ["Node", "ClusterFile", "Sharding"]),
         tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "KeyValue", "Sharding", "Paxos"]),
         tests("Decree", ["Decree", logging, lifecycle, signals]),
-        tests("Bench", ["Randomness", "Bench"]),
+        tests("Bench", ["Randomness", "Bench", arguments]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
-        tests("Cluster", ["Randomness", "Linearizability", "RESP", "Processes", "Bench"]),
+        tests("Cluster", ["Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments]),
         tests("Simulator", ["Simulator"]),
         tests("Explorer", ["Explorer"]),
         tests("FaultVFS", ["Randomness", "FaultVFS", "SQLite", "Storage", "Simulator", "Replica", "Paxos", "KeyValue"]),

@@ -4,12 +4,12 @@ package struct BenchFailure: Error, Hashable, Sendable, CustomStringConvertible 
     /// Whether the request itself is at fault, and not the servers.
     package let isUsage: Bool
 
-    package init(_ description: String) { self.init(description, isUsage: false) }
+    package init(_ description: String, isUsage: Bool = false) { (self.description, self.isUsage) = (description, isUsage) }
 
-    package static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsage: true) }
+    static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsage: true) }
+}
 
-    private init(_ description: String, isUsage: Bool) {
-        self.description = description
-        self.isUsage = isUsage
-    }
+/// Refuses an option's value.
+func require(_ condition: Bool, _ text: String) throws(BenchFailure) {
+    if !condition { throw .usage(text) }
 }

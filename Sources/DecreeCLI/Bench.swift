@@ -11,7 +11,7 @@ struct BenchCommand: ParsableCommand {
         discussion: """
             Against Decree, Redis or Valkey alike: decree bench run --endpoint 127.0.0.1:7001 --clients 64 --mix ycsb-b
             """,
-        subcommands: [BenchRun.self, BenchCompare.self, BenchRecovery.self, BenchWan.self, BenchEcho.self],
+        subcommands: [BenchRun.self, BenchCompare.self, BenchRecovery.self, BenchWan.self, BenchCluster.self, BenchEcho.self],
         defaultSubcommand: BenchRun.self)
 }
 
@@ -39,23 +39,13 @@ struct BenchRun: ParsableCommand {
             defer { withExtendedLifetime(relays) {} }
             for (index, relay) in relays.enumerated() { settings.endpoints[index].relayPath = relay.path }
             try Server.check(settings.endpoints)
-            if fill { try fillKeys(settings) }
-            let loop = try LoadLoop(settings, progress: progress)
-            let outcome = try loop.run()
+            if fill { printProgress("filled \(settings.keys.count) keys in \(Text.seconds(try settings.filling().run().result.seconds))") }
+            let outcome = try LoadLoop(settings) { printProgress(LoadReport.progressLine($0)) }.run()
             let report = LoadReport(title: "decree bench", settings: settings, result: outcome.result)
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
             if outcome.result.count == 0 { throw BenchFailure("no operation succeeded") }
         }
-    }
-
-    private func fillKeys(_ settings: LoadSettings) throws(BenchFailure) {
-        let result = try LoadLoop(settings.filling()).run().result
-        printProgress("filled \(settings.keys.count) keys in \(Text.seconds(result.seconds))")
-    }
-
-    private func progress(_ point: LoadResult.Point) {
-        printProgress(LoadReport.progressLine(point))
     }
 }
 
@@ -79,10 +69,12 @@ func printProgress(_ line: String) {
 }
 
 /// Reports a failed measurement in one line, as all commands do: as wrong usage, or as an unavailable service.
-func failingClearly(_ body: () throws -> Void) throws {
+func failingClearly<Value>(_ body: () throws -> Value) throws -> Value {
     do {
-        try body()
+        return try body()
     } catch let failure as BenchFailure {
         throw failure.isUsage ? ExitFailure.usage(failure.description) : .unavailable(failure.description)
+    } catch let error as CocoaError {
+        throw ExitFailure.inputOutput("\(error.filePath ?? "a file"): \(error.localizedDescription)")
     }
 }

@@ -53,11 +53,8 @@ struct LoadOptions: ParsableArguments {
     @Option(help: "The same seed, the same keys in the same order.")
     var seed: UInt64 = 1
 
-    func settings() throws(BenchFailure) -> LoadSettings {
-        var endpoints: [Endpoint] = []
-        for text in endpoint {
-            for part in text.split(separator: ",") { endpoints.append(try Endpoint(part)) }
-        }
+    func settings() throws -> LoadSettings {
+        let endpoints = try endpoint.flatMap { $0.split(separator: ",") }.map(Endpoint.init)
         let keys = try KeySpace(
             count: keys, size: keySize, prefixes: KeySpace.prefixes(prefixes), distribution: distribution)
         var settings = LoadSettings(endpoints: endpoints, keys: keys)

@@ -15,46 +15,63 @@ struct ReportTests {
 
     @Test("A table shows medians of the rounds, the worst time beside it, and sums of what is counted")
     func medians() {
-        let findings = zip(1...3, [0.1, 0.3, 0.2]).map { round, outage in
-            Finding(
-                scenario: "leader", system: "A", round: round,
-                figures: [.init("outage", outage, .seconds), .init("lost", Double(round), .count), .init("share", outage, .ratio)],
-                errors: ["BUSY": round])
+        var report = emptyReport()
+        for (round, outage) in zip(1...3, [0.1, 0.3, 0.2]) {
+            let figures = [Figure("outage", outage, .seconds), Figure("lost", Double(round), .count), Figure("share", outage, .ratio)]
+            report.add(Measurement(figures, errors: ["BUSY": round]), "leader", "A", round: round)
         }
-        let words = report(findings).text.split(separator: "\n").last?.split(separator: " ").joined(separator: " ")
+        let words = report.text.split(separator: "\n").last?.split(separator: " ").joined(separator: " ")
         #expect(words == "A 200 ms (worst 300 ms) 6 0.20 BUSY 6")
     }
 
     @Test("Systems and variants keep their order, each in its row")
     func rows() {
-        let findings = [("10", "A"), ("10", "B"), ("100", "A"), ("100", "B")].map { variant, system in
-            Finding(
-                scenario: "leader", system: system, variant: variant, variantNumber: Double(variant), round: 1,
-                figures: [.init("rate", 5, .perSecond)])
+        var report = emptyReport(variantTitle: "keys")
+        for (size, system) in [(10, "A"), (10, "B"), (100, "A"), (100, "B")] {
+            report.add(Measurement([Figure("rate", 5, .perSecond)]), "leader", system, size: size)
         }
-        let lines = report(findings).text.split(separator: "\n").dropFirst(2).map {
+        let lines = report.text.split(separator: "\n").dropFirst(2).map {
             $0.split(separator: " ").prefix(2).joined(separator: " ")
         }
         #expect(lines == ["A 10", "B 10", "A 100", "B 100"])
-        #expect(report(findings).html.contains("<polyline"))
+        #expect(report.html.contains("<polyline"))
     }
 
     @Test("A page holds nothing that names could smuggle in")
     func escaping() {
-        let page = report([Finding(scenario: "leader", system: "<script>", round: 1, figures: [])]).html
-        #expect(!page.contains("<script>"))
+        var report = emptyReport()
+        report.add(Measurement([]), "leader", "<script>")
+        #expect(!report.html.contains("<script>"))
     }
 
     @Test("A page needs nothing but itself")
     func selfContained() {
-        #expect(!report([Finding(scenario: "leader", system: "A", round: 1, figures: [])]).html.contains("http"))
+        var report = emptyReport()
+        report.add(Measurement([]), "leader", "A")
+        #expect(!report.html.contains("http"))
     }
 
-    private func report(_ findings: [Finding]) -> FindingReport {
-        FindingReport(
-            title: "t", subtitle: "s", sections: [.init("leader", "Leader", note: "n", variantTitle: hasVariants(findings))],
-            findings: findings)
+    @Test("Only a figure that is out of its bounds is a failure")
+    func failures() {
+        var report = emptyReport()
+        report.add(Measurement([Figure("lost", 2, .count, allowed: 0...0), Figure("growth", 1, .ratio, allowed: 0...1.25)]), "leader", "A")
+        #expect(report.failures == ["leader, A: lost 2"])
     }
 
-    private func hasVariants(_ findings: [Finding]) -> String { findings.contains { !$0.variant.isEmpty } ? "keys" : "" }
+    @Test("Percentiles are exact to a thousandth or 64 ns, and never too low", arguments: [1, 997, 1_000_003, 299_000_000] as [UInt64])
+    func percentiles(step: UInt64) {
+        var histogram = LatencyHistogram()
+        #expect(histogram.percentile(50) == 0)
+        for rank in 1...1000 as ClosedRange<UInt64> { histogram.record(rank * step) }
+        for rank in [125.0, 250, 500, 750, 1000] {
+            let exact = rank * Double(step) / 1000
+            #expect((exact...exact * 1.001 + 0.064).contains(histogram.percentile(rank / 10)))
+        }
+        histogram.record(.max)
+        #expect(histogram.percentile(100) == 300_000_000)
+    }
+
+    private func emptyReport(variantTitle: String = "") -> FindingReport {
+        FindingReport(title: "t", subtitle: "s", sections: [.init("leader", "Leader", note: "n", variantTitle: variantTitle)])
+    }
 }

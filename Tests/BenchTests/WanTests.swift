@@ -1,3 +1,4 @@
+import ArgumentParser
 import Bench
 import Testing
 
@@ -35,7 +36,7 @@ struct WanTests {
         let server = try ServerThread { _ in EchoServer.ok }
         defer { server.stop() }
         let port = try freePort()
-        let relay = try RelayThread([Relay.Link(port: port, target: server.port, delay: 5_000_000)])
+        let relay = try Relay.start([Relay.Link(port: port, target: server.port, delay: 5_000_000)])
         var settings = LoadSettings(
             endpoints: [Endpoint(host: "127.0.0.1", port: port)], keys: try KeySpace(count: 10, prefixes: [.init("a")]))
         (settings.clients, settings.warmUp, settings.seconds) = (2, 0, 0.2)
@@ -45,21 +46,21 @@ struct WanTests {
         let distribution = try #require(result.operations.first?.distribution)
         // Histograms have a precision of one thousandth.
         #expect(distribution.allSatisfy { $0.microseconds >= 9_990 })
-        #expect(report.parcels >= 2 * result.count)
+        #expect(report.late.count >= 2 * result.count)
         #expect(report.lost == 0)
     }
 
     @Test("A port that is taken is named")
     func portInUse() throws {
         let port = try freePort()
-        let relay = try RelayThread([Relay.Link(port: port, target: port + 1, delay: 0)])
-        #expect { try RelayThread([Relay.Link(port: port, target: port + 1, delay: 0)]) } throws: { "\($0)".contains("port \(port)") }
+        let relay = try Relay.start([Relay.Link(port: port, target: port + 1, delay: 0)])
+        #expect { try Relay.start([Relay.Link(port: port, target: port + 1, delay: 0)]) } throws: { "\($0)".contains("port \(port)") }
         _ = try relay.stop()
     }
 
     @Test("Bounds: to the leader and back, and for a write to the node that is nearest to it")
-    func bounds() {
-        let settings = WanSettings()
+    func bounds() throws {
+        let settings = try Wan.parse([])
         #expect((0..<3).map { settings.bound(.write, client: $0, leader: 0) } == [30, 60, 90])
         #expect((0..<3).map { settings.bound(.write, client: $0, leader: 1) } == [60, 30, 120])
         #expect((0..<3).map { settings.bound(.read, client: $0, leader: 1) } == [30, 0, 90])

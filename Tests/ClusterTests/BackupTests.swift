@@ -1,5 +1,7 @@
+import Processes
 import Foundation
 import RESP
+import Synchronization
 import Testing
 
 extension ClusterTests {
@@ -26,6 +28,55 @@ extension ClusterTests {
             guard let sqlite = Program.path(of: "sqlite3") else { return print("no sqlite3 shell: the backup is not looked into") }
             let rows = try Program.run([sqlite, out + "/shard1.sqlite", "SELECT value FROM keys WHERE key = 'a:kept'"]).output
             cluster.expect(rows == "value\n", "the backup holds '\(rows)'")
+        }
+    }
+
+    /// One client writes the keys 0, 1, 2 and so on, one after the other.
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func aBackupUnderLoadHoldsAPrefixOfTheWritesAndIsRestoredRowForRow() async throws {
+        try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
+            try cluster.startAll()
+            guard cluster.waitUntilServing(seconds: 60) else { return }
+            let acknowledged = Atomic(0)
+            let isOver = Atomic(false)
+            let writer = Worker("writer") {
+                while !isOver.load(ordering: .relaxed) {
+                    let number = acknowledged.load(ordering: .relaxed)
+                    let reply = try? RESPClient.ask(cluster.nodes[0].client, ["SET", "n\(number)", "\(number)"])
+                    if reply == .ok { acknowledged.store(number + 1, ordering: .relaxed) }
+                }
+            }
+            defer { isOver.store(true, ordering: .relaxed) }
+            cluster.expect(Deadline(60).wait { acknowledged.load(ordering: .relaxed) >= 100 }, "no writes")
+            let (least, out) = (acknowledged.load(ordering: .relaxed), cluster.directory + "/backup")
+            let take = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[2].client)", "--out", out])
+            let most = acknowledged.load(ordering: .relaxed) + 1
+            isOver.store(true, ordering: .relaxed)
+            writer.join()
+            guard take.ending == .exited(0) else { return cluster.fail("no backup: \(take)") }
+
+            let file = out + "/shard1.sqlite"
+            cluster.expect(try Program.sqlite(file, ["PRAGMA integrity_check"]) == "ok\n", "the backup is damaged")
+            let rows = try Program.sqlite(file, ["SELECT key, value FROM keys WHERE key LIKE 'n%'"]).split(separator: "\n")
+            cluster.expect((least...most).contains(rows.count), "the backup has \(rows.count) writes, not \(least) to \(most)")
+            cluster.expect(Set(rows) == Set(rows.indices.map { "n\($0)|\($0)" }), "the backup has gaps or wrong values")
+
+            cluster.kill(cluster.nodes)
+            for node in cluster.nodes {
+                try FileManager.default.removeItem(atPath: cluster.data(of: node))
+                let options = ["--config", cluster.configuration, "--node", node.name, "--data", cluster.data(of: node)]
+                cluster.expect(
+                    try Program.run([DecreeExecutable.path, "restore", "--from", out] + options).ending == .exited(0), "no restore")
+            }
+            try cluster.startAll()
+            guard cluster.waitUntilServing(seconds: 60) else { return }
+            let query = "SELECT id, hex(key), hex(value), modified_slot FROM key_values WHERE hex(key) LIKE '6E%' ORDER BY id"
+            for node in cluster.nodes {
+                let restored = try ReplicaFiles(cluster: cluster, node: node).query(.table, query)
+                cluster.expect(restored == (try Program.sqlite(file, [query])), "the rows of \(node.name) differ from the backup")
+                let last = try RESPClient.ask(node.client, ["MGET", "n\(rows.count - 1)", "n\(rows.count)"]).items.map(\.text)
+                cluster.expect(last == ["\(rows.count - 1)", nil], "\(node.name) answers \(last)")
+            }
         }
     }
 

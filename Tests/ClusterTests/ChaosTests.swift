@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import Randomness
 import Testing

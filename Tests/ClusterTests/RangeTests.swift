@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import RESP
 import Testing

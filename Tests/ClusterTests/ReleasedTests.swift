@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import RESP
 import Testing
@@ -124,7 +125,7 @@ extension ClusterTests {
                     let columns = "SELECT '\(owner) ' || s.name || '.' || c.name FROM sqlite_schema s, pragma_table_info(s.name) c"
                     return lines(try Program.run(["sqlite3", "-readonly", "-cmd", ".timeout 10000", file, columns]).output)
                 }
-            default: throw ChildProcess.Failure(description: "offers.json has the unknown kind \(kind)")
+            default: throw HarnessFailure(description: "offers.json has the unknown kind \(kind)")
             }
         }
 

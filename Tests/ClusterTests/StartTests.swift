@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import RESP
 import Testing
@@ -146,7 +147,7 @@ struct Listener {
         self.descriptor = descriptor
         if !isListening {
             close()
-            throw ChildProcess.Failure(description: "\(address) is not free")
+            throw HarnessFailure(description: "\(address) is not free")
         }
     }
 

@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import RESP
 import Testing
@@ -99,7 +100,7 @@ extension ClusterTests {
 
     private func limitOpenFiles(of process: ChildProcess, to count: Int) throws {
         let (ending, output) = try Program.run(["prlimit", "--pid", "\(process.identifier)", "--nofile=\(count):"])
-        guard ending == .exited(0) else { throw ChildProcess.Failure(description: "prlimit: \(output)") }
+        guard ending == .exited(0) else { throw HarnessFailure(description: "prlimit: \(output)") }
     }
 }
 
@@ -112,7 +113,7 @@ private final class Connection {
         var limit = timeval(tv_sec: 30, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         guard address.with({ connect(descriptor, $0, $1) }) == 0 else {
-            throw ChildProcess.Failure(description: "no connection: \(String(cString: strerror(errno)))")
+            throw HarnessFailure(description: "no connection: \(String(cString: strerror(errno)))")
         }
     }
 
@@ -135,7 +136,7 @@ private final class StuckPipe {
 
     init(in directory: String) throws {
         path = directory + "/pipe"
-        guard mkfifo(path, 0o600) == 0 else { throw ChildProcess.Failure(description: "no pipe") }
+        guard mkfifo(path, 0o600) == 0 else { throw HarnessFailure(description: "no pipe") }
         descriptor = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC)
         let bytes = [UInt8](repeating: 0, count: 4096)
         while write(descriptor, bytes, bytes.count) > 0 {}

@@ -1,109 +1,70 @@
-/// Runs the same closed loops against each system in turn.
-package struct Comparison {
-    package struct Settings: Sendable {
-        package var mixes: [Mix] = [.set, .get]
-        package var clients = [1, 16, 64, 256]
-        package var pipeline = 1
-        package var rounds = 1
-        package var seconds = 4.0
-        package var keys = 10_000
-        package var valueSize = 256
-        package var prefixes = [KeySpace.Prefix("a")]
-        package var seed: UInt64 = 1
+import ArgumentParser
 
-        package init() {}
+/// Runs the same closed loops against each system, one after the other.
+package struct Comparison: ParsableArguments {
+    @OptionGroup var systems: Systems
 
-        package var sections: [FindingReport.Section] {
-            mixes.map { mix in
-                FindingReport.Section(
-                    mix.description, "Load: \(mix.description)",
-                    note:
-                        "Closed loop, \(Text.number(keys)) keys, values of \(valueSize) bytes; clients at the leader. CPU, bytes and memory are of "
-                        + "all servers of a system together (memory: of the largest).",
-                    variantTitle: "clients")
-            }
-        }
-    }
+    @Option(parsing: .upToNextOption, help: "As of decree bench run: set, get, ycsb-a, …")
+    var mixes: [String] = ["set", "get"]
 
-    private let settings: Settings
-    private let drivers: [any SystemDriver]
-    private let directory: String
-    private let say: (String) -> Void
-    private let keys: KeySpace
+    @Option(parsing: .upToNextOption, help: "Numbers of connections.")
+    var clients: [Int] = [1, 16, 64, 256]
 
-    package init(
-        _ settings: Settings, _ drivers: [any SystemDriver], in directory: String, say: @escaping (String) -> Void
-    ) throws(BenchFailure) {
-        guard settings.rounds >= 1, !settings.clients.isEmpty, !settings.mixes.isEmpty else {
-            throw .usage("there must be a round, a mix and a number of clients")
-        }
-        self.settings = settings
-        self.drivers = drivers
-        self.directory = directory
-        self.say = say
-        keys = try KeySpace(count: settings.keys, prefixes: settings.prefixes)
+    @Option(help: "Operations that a client has under way at once; one at a time with etcd.")
+    var pipeline: Int = 1
+
+    @Option(help: "How often each is done; tables show medians.")
+    var rounds: Int = 1
+
+    @Option(help: "How long each is measured.")
+    var seconds: Double = 4
+
+    @Option(help: "How many keys there are.")
+    var keys: Int = 10_000
+
+    @Option(help: "Bytes of a value; up to 1,024 where etcd is measured.")
+    var valueSize: Int = 256
+
+    @Option(help: "What keys begin with: a are led by the node that is asked, b by another, ab half and half.")
+    var prefixes: String = "a"
+
+    package init() {}
+
+    package func run(on testbed: Testbed) throws -> FindingReport {
+        try require(rounds >= 1, "rounds: at least 1")
+        let (mixes, drivers) = (try mixes.map { try Mix($0) }, try systems.drivers(on: testbed))
         // Checks all settings before any server starts.
-        for driver in drivers {
-            for clients in settings.clients { _ = try load(driver, node: 0, .set, clients).validated() }
+        for count in clients { _ = try load(drivers[0], at: 0, .set, count).validated() }
+        let clusters = try drivers.map { driver in
+            testbed.say("\(driver.name): started and filled")
+            let cluster = try testbed.start(driver)
+            try load(driver, at: cluster.leader(), .set, 1).filling().run()
+            return cluster
         }
-    }
-
-    package func run() throws(BenchFailure) -> [Finding] {
-        var clusters: [Cluster] = []
-        for driver in drivers {
-            say("\(driver.name): started and filled")
-            let cluster = try Cluster(driver, in: directory)
-            try cluster.startAll()
-            try cluster.waitUntilWritable()
-            clusters.append(cluster)
-            _ = try LoadLoop(load(driver, node: try cluster.leader(), .set, 1).filling()).run()
-        }
-        var findings: [Finding] = []
-        for round in 1...settings.rounds {
-            for mix in settings.mixes {
-                for clients in settings.clients {
-                    say("round \(round), \(mix.description): \(clients) clients")
-                    for cluster in clusters { findings.append(try measure(cluster, mix, clients, round)) }
+        let note =
+            "Closed loop, \(Text.number(keys)) keys, values of \(valueSize) bytes; clients at the leader. CPU, bytes and memory are of "
+            + "all servers of a system together (memory: of the largest)."
+        let sections = mixes.map { FindingReport.Section("\($0)", "Load: \($0)", note: note, variantTitle: "clients") }
+        var report = FindingReport(title: "Side by side", subtitle: Testbed.subtitle(rounds: rounds), sections: sections)
+        for round in 1...rounds {
+            for mix in mixes {
+                for count in clients {
+                    testbed.say("round \(round), \(mix): \(count) clients")
+                    for cluster in clusters {
+                        let load = try load(cluster.driver, at: cluster.leader(), mix, count)
+                        report.add(try cluster.measure(load.run), "\(mix)", cluster.driver.name, size: count, round: round)
+                    }
                 }
             }
         }
-        return findings
+        return report
     }
 
-    private func load(_ driver: any SystemDriver, node: Int, _ mix: Mix, _ clients: Int) -> LoadSettings {
-        var load = LoadSettings(endpoints: [driver.endpoints[node]], keys: keys)
-        load.peer = driver.peer
-        load.waitFor = driver.waitFor
-        load.mix = mix
-        load.clients = clients
+    private func load(_ driver: any SystemDriver, at node: Int, _ mix: Mix, _ clients: Int) throws -> LoadSettings {
+        var load = driver.load(try KeySpace(count: keys, prefixes: KeySpace.prefixes(prefixes)), at: node)
+        (load.mix, load.clients, load.valueSize, load.warmUp, load.seconds) = (mix, clients, valueSize, seconds / 4, seconds)
         // etcd's gateway handles one request at a time on a connection.
-        load.pipeline = load.peer == .redis ? settings.pipeline : 1
-        load.valueSize = settings.valueSize
-        load.warmUp = settings.seconds / 4
-        load.seconds = settings.seconds
-        load.seed = settings.seed
+        load.pipeline = load.peer == .redis ? pipeline : 1
         return load
-    }
-
-    private func measure(_ cluster: Cluster, _ mix: Mix, _ clients: Int, _ round: Int) throws(BenchFailure) -> Finding {
-        let leader = try cluster.leader()
-        let before = cluster.usage
-        let outcome = try LoadLoop(load(cluster.driver, node: leader, mix, clients)).run()
-        let after = cluster.usage
-        let result = outcome.result
-        let count = Double(max(1, outcome.completed))
-        let figures = [
-            Finding.Figure("throughput", result.perSecond, .perSecond),
-            Finding.Figure("p50", result.operations.map(\.latency.p50).max() ?? 0, .microseconds),
-            Finding.Figure("p99", result.operations.map(\.latency.p99).max() ?? 0, .microseconds),
-            Finding.Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds),
-            Finding.Figure("written per operation", (after.written - before.written) / count, .bytes),
-            Finding.Figure("memory", after.peakMemory, .bytes),
-            Finding.Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
-        ]
-        return Finding(
-            scenario: mix.description, system: cluster.driver.name, variant: Text.number(clients), variantNumber: Double(clients),
-            round: round,
-            figures: figures, errors: result.errors)
     }
 }

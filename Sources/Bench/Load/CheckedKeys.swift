@@ -37,8 +37,8 @@ package struct CheckedKeys: Sendable {
     package mutating func refuse(_ key: Int) { bounds[key].attempted -= 1 }
 
     package mutating func giveUp(_ key: Int, of client: Int) {
-        guard let place = own[client].firstIndex(of: key) else { return }
-        own[client][place] = bounds.count
+        guard let index = own[client].firstIndex(of: key) else { return }
+        own[client][index] = bounds.count
         bounds.append(Bounds())
     }
 
@@ -53,6 +53,8 @@ package struct CheckedKeys: Sendable {
             self.lost = lost
             self.wrong = wrong
         }
+
+        var figures: [Figure] { [Figure("lost writes", lost, allowed: 0...0), Figure("wrong values", wrong, allowed: 0...0)] }
     }
 
     package func verdict(_ key: Int, holds value: [UInt8]?) -> Verdict {

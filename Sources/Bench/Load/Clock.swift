@@ -1,4 +1,4 @@
-import Glibc
+import Foundation
 
 /// Times in nanoseconds. `now` reads the monotonic clock.
 package enum Clock {
@@ -12,6 +12,18 @@ package enum Clock {
     package static func nanoseconds(_ seconds: Double) -> UInt64 { UInt64(seconds * Double(second)) }
 
     package static func seconds(_ nanoseconds: UInt64) -> Double { Double(nanoseconds) / Double(second) }
+
+    /// Negative if `end` lies before `start`.
+    static func seconds(from start: UInt64, to end: UInt64) -> Double { end >= start ? seconds(end - start) : -seconds(start - end) }
+
+    /// The seconds that `body` takes.
+    static func time(_ body: () throws -> Void) rethrows -> Double {
+        let start = now()
+        try body()
+        return seconds(now() - start)
+    }
+
+    static func sleep(_ seconds: Double) { Thread.sleep(forTimeInterval: seconds) }
 
     private static func read(_ clock: clockid_t) -> UInt64 {
         var time = timespec()

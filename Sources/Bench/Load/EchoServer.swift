@@ -22,13 +22,7 @@ package final class EchoServer {
     package init(port: Int, answer: @escaping Answer = { _ in EchoServer.ok }) throws(BenchFailure) {
         self.answer = answer
         poller = try Poller()
-        let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        let address = try Endpoint(host: "127.0.0.1", port: port).resolved()
-        var yes: Int32 = 1
-        setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
-        guard address.with({ bind(listener, $0, $1) }) == 0, listen(listener, 1024) == 0 else {
-            throw BenchFailure("127.0.0.1:\(port): \(String(cString: strerror(errno)))")
-        }
+        let listener = try Socket.bound(to: port, SOCK_STREAM)
         var bound = sockaddr_in()
         var size = socklen_t(MemoryLayout<sockaddr_in>.size)
         _ = withUnsafeMutablePointer(to: &bound) {
@@ -46,8 +40,8 @@ package final class EchoServer {
     /// Serves until `control` stops it. It notices that within a tenth of a second.
     package func run(control: LoadControl = LoadControl()) {
         while !control.isStopping {
-            for place in 0..<poller.wait(nanoseconds: Clock.second / 10) {
-                let (index, _) = poller.ready(place)
+            for event in 0..<poller.wait(nanoseconds: Clock.second / 10) {
+                let (index, _) = poller.ready(event)
                 if index == Int(listener) { accept() } else { serve(Int32(index)) }
             }
         }
@@ -56,8 +50,7 @@ package final class EchoServer {
     private func accept() {
         let socket = Glibc.accept(listener, nil, nil)
         guard socket >= 0 else { return }
-        var yes: Int32 = 1
-        setsockopt(socket, Int32(IPPROTO_TCP), TCP_NODELAY, &yes, socklen_t(MemoryLayout<Int32>.size))
+        Socket.setNoDelay(socket)
         clients[Int(socket)] = Client()
         poller.add(socket, as: Int(socket), forWriting: false)
     }
@@ -97,11 +90,11 @@ package final class EchoServer {
 
     /// The number after the type byte, and the start of the next line.
     private static func number(_ bytes: UnsafeBufferPointer<UInt8>, at start: Int) -> (Int, Int)? {
-        var (number, place) = (0, start + 1)
-        while place < bytes.count, bytes[place] != UInt8(ascii: "\r") {
-            number = number * 10 + Int(bytes[place]) - 48
-            place += 1
+        var (number, end) = (0, start + 1)
+        while end < bytes.count, bytes[end] != UInt8(ascii: "\r") {
+            number = number * 10 + Int(bytes[end]) - 48
+            end += 1
         }
-        return place + 1 < bytes.count ? (number, place + 2) : nil
+        return end + 1 < bytes.count ? (number, end + 2) : nil
     }
 }

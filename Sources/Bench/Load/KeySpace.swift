@@ -40,7 +40,8 @@ package struct KeySpace: Sendable {
     private let choices: [UInt8]
     private let zipfian: Zipfian?
 
-    package init(count: Int, size: Int = 16, prefixes: [Prefix], distribution: Distribution = .uniform) throws(BenchFailure) {
+    package init(count: Int, size: Int = 16, prefixes: [Prefix] = [Prefix("a")], distribution: Distribution = .uniform) throws(BenchFailure)
+    {
         let longest = prefixes.map(\.text.utf8.count).max() ?? 0
         guard count > 0, !prefixes.isEmpty else { throw .usage("there must be a key and a prefix") }
         guard prefixes.count <= 255, prefixes.allSatisfy({ $0.weight <= 1000 }) else {

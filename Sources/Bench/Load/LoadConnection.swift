@@ -1,3 +1,4 @@
+import DequeModule
 import Glibc
 
 /// One client: a socket, the bytes to send, and the operations that wait for replies.
@@ -28,7 +29,9 @@ final class LoadConnection {
     var socket: Int32 = -1
     var output = ByteQueue(capacity: 4096)
     var input = ByteQueue(capacity: 16_384)
-    var pending: Ring
+    /// The operations that wait for replies, oldest first.
+    var pending: Deque<Pending>
+    private let pipeline: Int
     /// Outstanding replies to the greeting. They arrive before all others.
     var greetingLeft = 0
     var awaitsWritable = false
@@ -42,42 +45,11 @@ final class LoadConnection {
     init(index: Int, endpoint: Int, pipeline: Int) {
         self.index = index
         self.endpoint = endpoint
-        pending = Ring(capacity: pipeline)
+        self.pipeline = pipeline
+        pending = Deque(minimumCapacity: pipeline)
     }
 
-    /// The operations that wait for replies, oldest first.
-    struct Ring {
-        private var slots: [Pending]
-        private var head = 0
-        private(set) var count = 0
-
-        init(capacity: Int) {
-            let empty = Pending(intended: 0, sent: 0, kind: .write, request: .set, key: 0, repliesLeft: 0)
-            slots = Array(repeating: empty, count: capacity)
-        }
-
-        var isFull: Bool { count == slots.count }
-        var isEmpty: Bool { count == 0 }
-
-        var first: Pending {
-            get { slots[head] }
-            set { slots[head] = newValue }
-        }
-
-        mutating func append(_ pending: Pending) {
-            var place = head + count
-            if place >= slots.count { place -= slots.count }
-            slots[place] = pending
-            count += 1
-        }
-
-        mutating func removeFirst() -> Pending {
-            let first = slots[head]
-            head = head + 1 == slots.count ? 0 : head + 1
-            count -= 1
-            return first
-        }
-    }
+    var isFull: Bool { pending.count == pipeline }
 
     enum Progress {
         case whole

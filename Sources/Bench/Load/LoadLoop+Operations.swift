@@ -1,10 +1,12 @@
+import DequeModule
+
 /// The life cycle of an operation: issued, answered, finished.
 extension LoadLoop {
     /// Issues operations until the connection's pipeline is full.
     func offer(_ connection: LoadConnection, _ now: UInt64) {
         guard isIssuing, connection.state == .open, !connection.isPaused else { return }
         guard schedule == nil else { return becomeIdle(connection) }
-        while !connection.pending.isFull, issue(connection, intended: now, now) {}
+        while !connection.isFull, issue(connection, intended: now, now) {}
     }
 
     /// Returns false if no operations are left.
@@ -19,18 +21,18 @@ extension LoadLoop {
     }
 
     func take(_ reply: Reply, _ connection: LoadConnection, _ now: UInt64) {
-        let isRead = connection.pending.first.request == .get
+        let isRead = connection.pending[0].request == .get
         switch reply {
         case .failure(let failure):
-            if connection.pending.first.failure == nil { connection.pending.first.failure = failure }
+            if connection.pending[0].failure == nil { connection.pending[0].failure = failure }
         case .integer(let count) where !isRead && count < settings.waitFor:
             let failure = Reply.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
-            if connection.pending.first.failure == nil { connection.pending.first.failure = failure }
+            if connection.pending[0].failure == nil { connection.pending[0].failure = failure }
         case .done, .absent: if isRead { recorder.miss(at: now) }
         case .integer, .value: break
         }
-        connection.pending.first.repliesLeft -= 1
-        guard connection.pending.first.repliesLeft == 0 else { return }
+        connection.pending[0].repliesLeft -= 1
+        guard connection.pending[0].repliesLeft == 0 else { return }
         finish(connection.pending.removeFirst(), connection, now)
     }
 

@@ -35,9 +35,7 @@ package final class LoadLoop {
         self.control = control
         self.progress = progress
         dialect = settings.dialect
-        var addresses: [SocketAddress] = []
-        for endpoint in settings.endpoints { addresses.append(try endpoint.resolved()) }
-        self.addresses = addresses
+        addresses = try settings.endpoints.map { endpoint throws(BenchFailure) in try endpoint.resolved() }
         poller = try Poller()
         source = OperationSource(settings)
         let now = Clock.now()
@@ -51,23 +49,23 @@ package final class LoadLoop {
     package func run() throws(BenchFailure) -> LoadOutcome {
         defer { for connection in connections { connection.close() } }
         for connection in connections { open(connection, Clock.now()) }
-        while failure == nil, turn(Clock.now()) {}
+        while failure == nil, step(Clock.now()) {}
         if let failure { throw failure }
         let now = Clock.now()
         for connection in connections { abandon(connection, "TIMEOUT", now) }
         let unsent = schedule.map { $0.due(until: recorder.end) } ?? 0
         let result = recorder.result(unsent: unsent, cpu: cpuUsed, now: min(now, recorder.end))
         return LoadOutcome(
-            result: result, began: recorder.start, firstSuccess: recorder.firstSuccess, completed: recorder.successes,
+            settings: settings, result: result, began: recorder.start, firstSuccess: recorder.firstSuccess, completed: recorder.successes,
             checkedKeys: source.checkedKeys)
     }
 
     /// Returns false when nothing is left to do.
-    private func turn(_ now: UInt64) -> Bool {
+    private func step(_ now: UInt64) -> Bool {
         keepTime(now)
         let ready = poller.wait(nanoseconds: waitLength(now))
-        for place in 0..<ready {
-            let (index, canWrite) = poller.ready(place)
+        for event in 0..<ready {
+            let (index, canWrite) = poller.ready(event)
             let connection = connections[index]
             if canWrite { writable(connection) }
             if connection.state == .open { readable(connection) }
@@ -91,7 +89,7 @@ package final class LoadLoop {
         nextSweep = now + Self.sweepInterval
         if let point = recorder.roll(now) { progress(point) }
         let bound = Clock.nanoseconds(settings.timeout)
-        for connection in connections where !connection.pending.isEmpty && now > connection.pending.first.sent + bound {
+        for connection in connections where !connection.pending.isEmpty && now > connection.pending[0].sent + bound {
             drop(connection, "TIMEOUT", now)
         }
     }
@@ -111,11 +109,10 @@ package final class LoadLoop {
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         connection.socket = socket(address.family, kind, 0)
         guard connection.socket >= 0 else {
-            failure = BenchFailure("can't make a socket: \(String(cString: strerror(errno)))")
+            failure = BenchFailure("can't make a socket: \(Socket.lastError)")
             return
         }
-        var yes: Int32 = 1
-        setsockopt(connection.socket, Int32(IPPROTO_TCP), TCP_NODELAY, &yes, socklen_t(MemoryLayout<Int32>.size))
+        Socket.setNoDelay(connection.socket)
         let code = address.with { connect(connection.socket, $0, $1) }
         guard code == 0 || errno == EINPROGRESS else { return drop(connection, "CONNECTION", now) }
         connection.state = .connecting
@@ -146,8 +143,7 @@ package final class LoadLoop {
             do {
                 try takeReplies(connection, now)
             } catch {
-                failure = BenchFailure(
-                    "\(settings.endpoints[connection.endpoint]) answers '\(error.start)': is it the server it should be?")
+                failure = error.failure(at: settings.endpoints[connection.endpoint])
                 return
             }
             if progress == .whole { break }
@@ -230,10 +226,10 @@ package final class LoadLoop {
         guard isIssuing, let end = schedule.map({ _ in min(now, recorder.end) }) else { return }
         while let next = schedule?.next, next <= end, let connection = idle.popFirst() {
             connection.isIdle = false
-            guard connection.state == .open, !connection.pending.isFull else { continue }
+            guard connection.state == .open, !connection.isFull else { continue }
             guard issue(connection, intended: next, now) else { break }
             schedule?.advance()
-            if !connection.pending.isFull { becomeIdle(connection) }
+            if !connection.isFull { becomeIdle(connection) }
             if !connection.isDirty {
                 connection.isDirty = true
                 dirty.append(connection)

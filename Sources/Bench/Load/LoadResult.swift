@@ -1,6 +1,6 @@
 /// The measurements of a load. Times are in microseconds unless the name says otherwise.
-package struct LoadResult: Codable, Sendable {
-    package struct Latency: Codable, Hashable, Sendable {
+package struct LoadResult: Encodable, Sendable {
+    package struct Latency: Encodable, Hashable, Sendable {
         package var mean = 0.0
         package var p50 = 0.0
         package var p90 = 0.0
@@ -10,12 +10,12 @@ package struct LoadResult: Codable, Sendable {
     }
 
     /// A percentage of the operations, and the time within which they were answered.
-    package struct Quantile: Codable, Hashable, Sendable {
+    package struct Quantile: Encodable, Hashable, Sendable {
         package let percent: Double
         package let microseconds: Double
     }
 
-    package struct Operation: Codable, Sendable {
+    package struct Operation: Encodable, Sendable {
         package let name: String
         package let count: Int
         package let perSecond: Double
@@ -24,7 +24,7 @@ package struct LoadResult: Codable, Sendable {
     }
 
     /// One interval of the run.
-    package struct Point: Codable, Sendable {
+    package struct Point: Encodable, Sendable {
         /// The start of the interval, in seconds since the measurement began. Negative during the warm-up.
         package let at: Double
         package let perSecond: Double
@@ -35,14 +35,14 @@ package struct LoadResult: Codable, Sendable {
     }
 
     /// A period without a successful operation.
-    package struct Gap: Codable, Hashable, Sendable {
+    package struct Gap: Encodable, Hashable, Sendable {
         /// In seconds since the measurement began.
         package let at: Double
         package let seconds: Double
     }
 
     /// The CPU use of the load generator itself.
-    package struct Generator: Codable, Sendable {
+    package struct Generator: Encodable, Sendable {
         package let cpuPerOperation: Double
         /// As a share of one processor.
         package let busy: Double
@@ -63,10 +63,18 @@ package struct LoadResult: Codable, Sendable {
     package var perSecond: Double { operations.reduce(0) { $0 + $1.perSecond } }
     package var count: Int { operations.reduce(0) { $0 + $1.count } }
     package var errorCount: Int { errors.values.reduce(0, +) }
+
+    /// The highest value among the kinds of operations.
+    func latency(_ figure: (Latency) -> Double) -> Double { operations.map { figure($0.latency) }.max() ?? 0 }
+
+    var latencyFigures: [Figure] {
+        zip(["p50", "p99", "longest"], [latency(\.p50), latency(\.p99), latency(\.max)]).map { Figure($0, $1, .microseconds) }
+    }
 }
 
 /// A load's result, the time of its measurement, and the bounds of a checked load's keys.
 package struct LoadOutcome: Sendable {
+    let settings: LoadSettings
     package let result: LoadResult
     /// The start of the measurement, on `Clock`.
     package let began: UInt64
@@ -74,4 +82,23 @@ package struct LoadOutcome: Sendable {
     /// All successful operations, including those of the warm-up.
     package let completed: Int
     package let checkedKeys: CheckedKeys?
+
+    /// The longest period without a success that ended after `moment`.
+    func longestGap(after moment: UInt64? = nil) -> Double {
+        result.gaps.first { $0.at + $0.seconds > Clock.seconds(from: began, to: moment ?? began) }?.seconds ?? 0
+    }
+
+    /// Reads every key of a checked load through each endpoint.
+    package func verify(through endpoints: [Endpoint]) throws -> CheckedKeys.Verdict {
+        var sum = CheckedKeys.Verdict()
+        guard let checkedKeys else { return sum }
+        for endpoint in endpoints {
+            var server = try Server(endpoint, settings.peer, timeout: 15)
+            for key in checkedKeys.bounds.indices where checkedKeys.bounds[key].attempted > 0 {
+                let verdict = checkedKeys.verdict(key, holds: try server.get(settings.keys.text(key)))
+                sum = CheckedKeys.Verdict(lost: sum.lost + verdict.lost, wrong: sum.wrong + verdict.wrong)
+            }
+        }
+        return sum
+    }
 }

@@ -6,7 +6,7 @@ package struct LoadSettings: Sendable {
     }
 
     package var peer: Peer = .redis
-    /// Clients are distributed over the endpoints in turn. A client whose connection fails continues with the next endpoint.
+    /// Clients are distributed round-robin over the endpoints. A client whose connection fails continues with the next endpoint.
     package var endpoints: [Endpoint]
     package var clients = 64
     /// How many operations each client may have pending at once.
@@ -28,7 +28,7 @@ package struct LoadSettings: Sendable {
     package var interval = 1.0
     /// Only one client writes each key, with ascending numbers, so that lost writes can be detected afterwards.
     package var isChecked = false
-    /// Writes each key once, in order. This overrides `mix`.
+    /// Visits each key once, in order.
     package var isFill = false
     /// How long a client pauses after an error, in seconds.
     package var pause = 0.02
@@ -42,9 +42,6 @@ package struct LoadSettings: Sendable {
     }
 
     package func validated() throws(BenchFailure) -> LoadSettings {
-        func require(_ condition: Bool, _ text: String) throws(BenchFailure) {
-            if !condition { throw .usage(text) }
-        }
         try require(!endpoints.isEmpty, "there must be an endpoint")
         try require((1...10_000).contains(clients), "clients: 1 to 10000")
         try require((1...10_000).contains(pipeline), "pipeline: 1 to 10000")
@@ -56,16 +53,16 @@ package struct LoadSettings: Sendable {
         return self
     }
 
-    /// Settings for a load that writes each key once, before a measurement.
-    package func filling() -> LoadSettings {
+    /// Settings for a load that writes each key once, or reads it.
+    package func filling(mix: Mix = .set, valueSize: Int? = nil) -> LoadSettings {
         var settings = self
-        settings.isFill = true
+        (settings.isFill, settings.mix, settings.valueSize) = (true, mix, valueSize ?? self.valueSize)
         settings.isReadOnly = false
         settings.waitFor = 0
         settings.rate = nil
         // The same number of pending operations for both protocols: without a pipeline it takes more clients.
         settings.clients = min(peer == .redis ? 16 : 256, keys.count)
-        settings.pipeline = peer == .redis ? 16 : 1
+        settings.pipeline = peer == .redis ? max(1, min(16, 65_536 / max(1, settings.valueSize))) : 1
         settings.isChecked = false
         settings.warmUp = 0
         settings.seconds = 86_400

@@ -39,17 +39,18 @@ struct OperationSource {
 
     /// Returns nil if a fill has written all its keys.
     mutating func next(of client: Int) -> Next? {
-        if settings.isFill {
-            if let key = again.popLast() { return Next(kind: .write, request: .set, key: key, number: 0) }
-            guard nextFilled < keys.count else { return nil }
-            nextFilled += 1
-            return Next(kind: .write, request: .set, key: nextFilled - 1, number: 0)
-        }
         if let (key, number) = checkedKeys?.attempt(of: client, &random) {
             return Next(kind: .write, request: .set, key: key, number: number)
         }
+        guard !isExhausted else { return nil }
         let kind = settings.mix.draw(&random)
-        return Next(kind: kind, request: kind == .write ? .set : .get, key: keys.draw(&random), number: 0)
+        return Next(kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextOfFill() : keys.draw(&random), number: 0)
+    }
+
+    private mutating func nextOfFill() -> Int {
+        if let key = again.popLast() { return key }
+        nextFilled += 1
+        return nextFilled - 1
     }
 
     mutating func write(_ next: Next, _ dialect: Dialect, into queue: inout ByteQueue) {

@@ -8,7 +8,7 @@ struct Poller: ~Copyable {
 
     init() throws(BenchFailure) {
         descriptor = epoll_create1(Int32(EPOLL_CLOEXEC))
-        guard descriptor >= 0 else { throw BenchFailure("epoll: \(String(cString: strerror(errno)))") }
+        guard descriptor >= 0 else { throw BenchFailure("epoll: \(Socket.lastError)") }
         _ = wait_precisely()
     }
 
@@ -31,8 +31,8 @@ struct Poller: ~Copyable {
         return max(0, Int(epoll_pwait2(descriptor, &events, Int32(events.count), &time, nil)))
     }
 
-    func ready(_ place: Int) -> (index: Int, canWrite: Bool) {
-        let event = events[place]
+    func ready(_ number: Int) -> (index: Int, canWrite: Bool) {
+        let event = events[number]
         return (Int(event.data.u64), event.events & (EPOLLOUT.rawValue | EPOLLERR.rawValue | EPOLLHUP.rawValue) != 0)
     }
 }

@@ -1,9 +1,5 @@
-import Histogram
-
 /// Records the results of a load: latencies by kind of operation, errors by code, and a point for each interval.
 package struct Recorder {
-    /// Latencies are in nanoseconds, with a precision of one thousandth or 64 ns. Longer ones count as `longest`.
-    private static let longest: UInt64 = 300 * Clock.second
     /// Shorter periods without a success are not recorded.
     private static let gapMin = Clock.second / 50
     private static let gapsMax = 10
@@ -13,10 +9,10 @@ package struct Recorder {
     private(set) var end: UInt64
     private let intervalLength: UInt64
 
-    private var totals = OperationKind.allCases.map { _ in Self.histogram() }
+    private var totals = OperationKind.allCases.map { _ in LatencyHistogram() }
     /// For each kind, the successful operations that were answered between `start` and `end`.
     private var counts = OperationKind.allCases.map { _ in 0 }
-    private var interval = Self.histogram()
+    private var interval = LatencyHistogram()
     private var intervalStart: UInt64
     private var intervalErrors = 0
     private var points: [LoadResult.Point] = []
@@ -35,12 +31,8 @@ package struct Recorder {
         lastSuccess = now
     }
 
-    private static func histogram() -> Histogram<UInt32> {
-        Histogram(lowestDiscernibleValue: 64, highestTrackableValue: longest, numberOfSignificantValueDigits: .three)
-    }
-
     package mutating func succeed(_ kind: OperationKind, intended: UInt64, at now: UInt64) {
-        let latency = min(now > intended ? now - intended : 0, Self.longest)
+        let latency = now > intended ? now - intended : 0
         interval.record(latency)
         successes += 1
         if firstSuccess == nil { firstSuccess = now }
@@ -62,13 +54,9 @@ package struct Recorder {
 
     private mutating func note(gapUntil now: UInt64) {
         guard now >= start else { return }
-        gaps.append(.init(at: seconds(lastSuccess), seconds: Clock.seconds(now - lastSuccess)))
+        gaps.append(.init(at: Clock.seconds(from: start, to: lastSuccess), seconds: Clock.seconds(now - lastSuccess)))
         gaps.sort { $0.seconds > $1.seconds }
         if gaps.count > Self.gapsMax { gaps.removeLast() }
-    }
-
-    private func seconds(_ moment: UInt64) -> Double {
-        moment >= start ? Clock.seconds(moment - start) : -Clock.seconds(start - moment)
     }
 
     /// Closes the intervals that have ended by now. Returns the last new point, if there is one.
@@ -82,10 +70,10 @@ package struct Recorder {
         let length = Clock.seconds(intervalLength)
         points.append(
             LoadResult.Point(
-                at: seconds(intervalStart), perSecond: Double(interval.totalCount) / length,
-                errorsPerSecond: Double(intervalErrors) / length, p50: Self.microseconds(interval, 50),
-                p99: Self.microseconds(interval, 99), max: interval.totalCount == 0 ? 0 : Double(interval.max) / 1000))
-        interval.reset()
+                at: Clock.seconds(from: start, to: intervalStart), perSecond: Double(interval.count) / length,
+                errorsPerSecond: Double(intervalErrors) / length, p50: interval.percentile(50),
+                p99: interval.percentile(99), max: interval.percentile(100)))
+        interval = LatencyHistogram()
         intervalErrors = 0
         intervalStart += intervalLength
     }
@@ -99,7 +87,7 @@ package struct Recorder {
         let seconds = max(Clock.seconds(end - start), 1e-9)
         let operations = OperationKind.allCases.compactMap { kind -> LoadResult.Operation? in
             let histogram = totals[kind.rawValue]
-            guard histogram.totalCount > 0 else { return nil }
+            guard histogram.count > 0 else { return nil }
             return LoadResult.Operation(
                 name: kind.name, count: counts[kind.rawValue], perSecond: Double(counts[kind.rawValue]) / seconds,
                 latency: Self.latency(histogram), distribution: Self.distribution(histogram))
@@ -112,24 +100,20 @@ package struct Recorder {
                 cpuPerOperation: answered == 0 ? 0 : Double(cpu) / 1000 / Double(answered), busy: Clock.seconds(cpu) / seconds))
     }
 
-    private static func microseconds(_ histogram: Histogram<UInt32>, _ percent: Double) -> Double {
-        histogram.totalCount == 0 ? 0 : Double(histogram.valueAtPercentile(percent)) / 1000
-    }
-
-    private static func latency(_ histogram: Histogram<UInt32>) -> LoadResult.Latency {
+    private static func latency(_ histogram: LatencyHistogram) -> LoadResult.Latency {
         LoadResult.Latency(
-            mean: histogram.mean / 1000, p50: microseconds(histogram, 50), p90: microseconds(histogram, 90),
-            p99: microseconds(histogram, 99), p999: microseconds(histogram, 99.9), max: Double(histogram.max) / 1000)
+            mean: histogram.mean, p50: histogram.percentile(50), p90: histogram.percentile(90), p99: histogram.percentile(99),
+            p999: histogram.percentile(99.9), max: histogram.percentile(100))
     }
 
     /// The steps become finer towards the slowest operations, as far as there are enough operations.
-    private static func distribution(_ histogram: Histogram<UInt32>) -> [LoadResult.Quantile] {
+    private static func distribution(_ histogram: LatencyHistogram) -> [LoadResult.Quantile] {
         var quantiles: [LoadResult.Quantile] = []
         var remaining = 100.0
-        while remaining > 0.0005, remaining / 100 * Double(histogram.totalCount) >= 1 {
-            quantiles.append(.init(percent: 100 - remaining, microseconds: microseconds(histogram, 100 - remaining)))
+        while remaining > 0.0005, remaining / 100 * Double(histogram.count) >= 1 {
+            quantiles.append(.init(percent: 100 - remaining, microseconds: histogram.percentile(100 - remaining)))
             remaining *= 0.8
         }
-        return quantiles + [.init(percent: 100, microseconds: Double(histogram.max) / 1000)]
+        return quantiles + [.init(percent: 100, microseconds: histogram.percentile(100))]
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import RESP
 
 /// A connection that sends one request at a time and waits for its answer.
 package struct Server: ~Copyable {
@@ -19,12 +20,10 @@ package struct Server: ~Copyable {
     private static func connected(_ endpoint: Endpoint, _ timeout: Double) throws(BenchFailure) -> Int32 {
         let address = try endpoint.resolved()
         let socket = Glibc.socket(address.family, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        var time = timeval(tv_sec: Int(timeout), tv_usec: Int((timeout - timeout.rounded(.down)) * 1_000_000))
-        for option in [SO_SNDTIMEO, SO_RCVTIMEO] {
-            setsockopt(socket, SOL_SOCKET, option, &time, socklen_t(MemoryLayout<timeval>.size))
-        }
+        let time = timeval(tv_sec: Int(timeout), tv_usec: Int((timeout - timeout.rounded(.down)) * 1_000_000))
+        for option in [SO_SNDTIMEO, SO_RCVTIMEO] { Socket.set(option, to: time, on: socket) }
         guard address.with({ connect(socket, $0, $1) }) == 0 else {
-            let text = errno == EINPROGRESS ? "no answer in time" : String(cString: strerror(errno))
+            let text = errno == EINPROGRESS ? "no answer in time" : Socket.lastError
             close(socket)
             throw BenchFailure("\(endpoint): \(text)")
         }
@@ -39,62 +38,43 @@ package struct Server: ~Copyable {
     package static func check(_ endpoints: [Endpoint]) throws(BenchFailure) {
         for endpoint in endpoints {
             var server = try Server(endpoint)
-            if case .failure(let failure) = try server.ask(RedisDialect.command(["PING"])).reply {
-                throw BenchFailure("\(endpoint) refuses PING: \(failure.code)")
-            }
+            _ = try server.ask(["PING"])
         }
     }
 
     /// Sends a Redis command. Returns the value in its answer, if there is one.
-    package mutating func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? {
-        let (reply, value) = try ask(RedisDialect.command(words))
-        if case .failure(let failure) = reply { throw BenchFailure(failure.code) }
-        return value
-    }
+    mutating func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(RESPValue.request(words), words[0]) }
 
-    package mutating func set(_ key: String, _ value: String) throws(BenchFailure) {
-        if case .failure(let failure) = try request(.set, key, value).reply { throw BenchFailure(failure.code) }
-    }
+    mutating func set(_ key: String, _ value: String) throws(BenchFailure) { _ = try request(.set, key, value) }
+    mutating func get(_ key: String) throws(BenchFailure) -> [UInt8]? { try request(.get, key, "") }
 
-    package mutating func get(_ key: String) throws(BenchFailure) -> [UInt8]? {
-        let (reply, value) = try request(.get, key, "")
-        if case .failure(let failure) = reply { throw BenchFailure(failure.code) }
-        return value
-    }
-
-    private mutating func request(_ request: Request, _ key: String, _ value: String) throws(BenchFailure) -> (
-        reply: Reply, value: [UInt8]?
-    ) {
+    private mutating func request(_ request: Request, _ key: String, _ value: String) throws(BenchFailure) -> [UInt8]? {
         var output = ByteQueue(capacity: 512)
         var (key, value) = (key, value)
         key.withUTF8 { key in value.withUTF8 { dialect.write(request, key: key, value: $0, into: &output) } }
-        return try ask(Array(output.bytes))
+        return try ask(Array(output.bytes), "a \(request)")
     }
 
     /// Sends a POST request with JSON, and returns the body of the answer.
     mutating func post(_ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {
         let head =
             "POST \(path) HTTP/1.1\r\nHost: \(endpoint)\r\nContent-Type: application/json\r\nContent-Length: \(json.utf8.count)\r\n\r\n"
-        return try exchange(Array((head + json).utf8)) { bytes throws(MalformedReply) in
-            try HTTPResponse.read(bytes).map { response in
-                (
-                    Result { () throws(BenchFailure) in
-                        guard response.status == 200 else { throw BenchFailure("\(path): HTTP \(response.status)") }
-                        return Array(bytes[response.body])
-                    }, response.end
-                )
-            }
-        }.get()
+        let (status, body) = try exchange(Array((head + json).utf8)) { bytes throws(MalformedReply) in
+            try HTTPResponse.read(bytes).map { (($0.status, Array(bytes[$0.body])), $0.end) }
+        }
+        guard status == 200 else { throw BenchFailure("\(path): HTTP \(status)") }
+        return body
     }
 
-    private mutating func ask(_ bytes: [UInt8]) throws(BenchFailure) -> (reply: Reply, value: [UInt8]?) {
+    private mutating func ask(_ bytes: [UInt8], _ name: String) throws(BenchFailure) -> [UInt8]? {
         let dialect = dialect
-        return try exchange(bytes) { input throws(MalformedReply) in
+        let (reply, value): (Reply, [UInt8]?) = try exchange(bytes) { input throws(MalformedReply) in
             guard let (reply, end) = try dialect.reply(in: input) else { return nil }
-            var value: [UInt8]?
-            if case .value(let place) = reply { value = dialect.decoded(UnsafeBufferPointer(rebasing: input[place])) }
-            return ((reply, value), end)
+            guard case .value(let range) = reply else { return ((reply, nil), end) }
+            return ((reply, dialect.decoded(UnsafeBufferPointer(rebasing: input[range]))), end)
         }
+        if case .failure(let failure) = reply { throw BenchFailure("\(endpoint) refuses \(name): \(failure.code)") }
+        return value
     }
 
     /// Sends the bytes, and reads until `read` finds a complete answer. `read` returns the answer and its end.
@@ -109,7 +89,7 @@ package struct Server: ~Copyable {
                     return answer
                 }
             } catch {
-                throw BenchFailure("\(endpoint) answers '\(error.start)': is it the server it should be?")
+                throw error.failure(at: endpoint)
             }
             let room = input.room(65_536)
             let count = recv(socket, room.baseAddress, room.count, 0)
@@ -119,6 +99,6 @@ package struct Server: ~Copyable {
     }
 
     private func failure() -> BenchFailure {
-        BenchFailure("\(endpoint): \(errno == EAGAIN ? "no answer in time" : String(cString: strerror(errno)))")
+        BenchFailure("\(endpoint): \(errno == EAGAIN ? "no answer in time" : Socket.lastError)")
     }
 }

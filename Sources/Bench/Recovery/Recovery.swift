@@ -1,99 +1,81 @@
-import Foundation
+import ArgumentParser
 
-/// Kills servers under load, and measures what their clients see. Each round covers all systems in turn.
-package struct Recovery {
-    let settings: RecoverySettings
-    private let drivers: [any SystemDriver]
-    private let directory: String
-    private let say: (String) -> Void
-
-    package init(
-        _ settings: RecoverySettings, _ drivers: [any SystemDriver], in directory: String, say: @escaping (String) -> Void
-    ) throws(BenchFailure) {
-        self.settings = try settings.validated()
-        self.drivers = drivers
-        self.directory = directory
-        self.say = say
+/// Kills servers under load, and measures what their clients see. Each round covers all systems.
+package struct Recovery: ParsableArguments {
+    enum Scenario: String, CaseIterable, ExpressibleByArgument {
+        case all, leader, follower, wiped, kills, rolling
     }
 
-    package func run() throws(BenchFailure) -> [Finding] {
-        var findings: [Finding] = []
-        for round in 1...settings.rounds {
-            for scenario in settings.scenarios {
-                for driver in drivers where applies(scenario, to: driver) {
-                    say("round \(round), \(scenario.rawValue): \(driver.name)")
-                    findings += try run(scenario, driver, round)
+    @OptionGroup var systems: Systems
+
+    @Option(parsing: .upToNextOption, help: "What happens.")
+    var scenarios: [Scenario] = Scenario.allCases
+
+    @Option(help: "How often each is done; tables show medians and the worst.")
+    var rounds: Int = 1
+
+    @Option(parsing: .upToNextOption, help: "Numbers of keys that are there when everything is killed.")
+    var sizes: [Int] = [10_000, 100_000]
+
+    @Option(help: "How many keys there are while a follower is away.")
+    var keys: Int = 10_000
+
+    @Option(help: "Bytes of a value, at least 20.")
+    var valueSize: Int = 256
+
+    @Option(help: ArgumentHelp("Of the open loops.", valueName: "per-second"))
+    var rate: Double = 500
+
+    @Option(help: "Connections of the loads.")
+    var clients: Int = 32
+
+    @Option(help: ArgumentHelp("How long the follower is away.", valueName: "seconds"))
+    var away: Double = 5
+
+    @Option(help: ArgumentHelp("How long random kills go on.", valueName: "seconds"))
+    var killSeconds: Double = 20
+
+    @Option(help: "Of the random kills.")
+    var seed: UInt64 = 1
+
+    package init() {}
+
+    package func run(on testbed: Testbed) throws -> FindingReport {
+        try require((sizes + [rounds, keys, clients]).allSatisfy { $0 >= 1 }, "rounds, sizes, keys and clients: at least 1")
+        try require(
+            rate >= 1 && away > 0 && killSeconds > 0 && valueSize >= 20, "rate, away and kill-seconds: above 0; value-size: from 20")
+        let drivers = try systems.drivers(on: testbed)
+        var report = FindingReport(title: "Crash recovery", subtitle: Testbed.subtitle(rounds: rounds), sections: scenarios.map(section))
+        for round in 1...rounds {
+            for scenario in scenarios {
+                // A single server has no followers.
+                for driver in drivers where driver.endpoints.count > 1 || (scenario != .follower && scenario != .wiped) {
+                    testbed.say("round \(round), \(scenario): \(driver.name)")
+                    for size in scenario == .all ? sizes.map(Optional.some) : [nil] {
+                        let run = RecoveryRun(options: self, cluster: try testbed.start(driver))
+                        report.add(
+                            try run.measure(scenario, keys: size ?? keys, round: round), "\(scenario)", driver.name, size: size,
+                            round: round)
+                    }
                 }
             }
         }
-        return findings
+        return report
     }
 
-    private func applies(_ scenario: RecoverySettings.Scenario, to driver: any SystemDriver) -> Bool {
-        // A single server has no followers.
-        driver.endpoints.count > 1 || (scenario != .follower && scenario != .wiped)
-    }
-
-    private func run(_ scenario: RecoverySettings.Scenario, _ driver: any SystemDriver, _ round: Int) throws(BenchFailure) -> [Finding] {
-        switch scenario {
-        case .all:
-            var findings: [Finding] = []
-            for size in settings.sizes { findings.append(try allKilled(try started(driver), size, round)) }
-            return findings
-        case .leader: return [try leaderKilled(try started(driver), round)]
-        case .follower: return [try followerAway(try started(driver), round, isWiped: false)]
-        case .wiped: return [try followerAway(try started(driver), round, isWiped: true)]
-        case .kills: return [try randomKills(try started(driver), round)]
-        case .rolling: return [try rollingRestart(try started(driver), round)]
-        }
-    }
-
-    private func started(_ driver: any SystemDriver) throws(BenchFailure) -> Cluster {
-        let cluster = try Cluster(driver, in: directory)
-        try cluster.startAll()
-        try cluster.waitUntilWritable()
-        return cluster
-    }
-
-    /// Writes to all nodes that accept writes. Each point of the plots covers a tenth of a second.
-    func load(_ cluster: Cluster, keys: Int = 10_000) throws(BenchFailure) -> LoadSettings {
-        let driver = cluster.driver
-        var load = LoadSettings(
-            endpoints: driver.writableNodes.map { driver.endpoints[$0] }, keys: try KeySpace(count: keys, prefixes: [.init("a")]))
-        load.peer = driver.peer
-        load.waitFor = driver.waitFor
-        load.clients = settings.clients
-        load.valueSize = settings.valueSize
-        load.warmUp = 0
-        load.seconds = 3600
-        load.interval = 0.1
-        load.seed = settings.seed
-        return load
-    }
-
-    func finding(
-        _ scenario: RecoverySettings.Scenario, _ cluster: Cluster, _ round: Int, size: Int? = nil, _ figures: [Finding.Figure],
-        _ outcome: LoadOutcome? = nil, marks: [(moment: UInt64, text: String)] = []
-    ) -> Finding {
-        Finding(
-            scenario: scenario.rawValue, system: cluster.driver.name, variant: size.map { Text.number($0) } ?? "",
-            variantNumber: size.map(Double.init), round: round, figures: figures, errors: outcome?.result.errors ?? [:],
-            timeline: outcome?.result.timeline ?? [],
-            marks: marks.map { Finding.Mark(at: outcome?.seconds(of: $0.moment) ?? 0, text: $0.text) })
-    }
-
-    func pause(_ seconds: Double) { usleep(UInt32(seconds * 1_000_000)) }
-}
-
-extension LoadOutcome {
-    /// The time since the measurement began.
-    func seconds(of moment: UInt64) -> Double {
-        moment >= began ? Clock.seconds(moment - began) : -Clock.seconds(began - moment)
-    }
-
-    /// The longest period without a success that ended after `moment`.
-    func longestGap(after moment: UInt64? = nil) -> Double {
-        let start = moment.map { seconds(of: $0) } ?? 0
-        return result.gaps.first { $0.at + $0.seconds > start }?.seconds ?? 0
+    private func section(_ scenario: Scenario) -> FindingReport.Section {
+        let openLoop = "under an open loop of \(Text.number(rate)) writes a second from \(clients) clients of all nodes"
+        let (title, note) =
+            switch scenario {
+            case .all:
+                ("Everything killed", "From the restart of all nodes to the first write and read; then one node until it is current.")
+            case .leader: ("Leader killed", "kill -9 \(openLoop). The outage is the longest time between two acknowledged writes.")
+            case .follower: ("Follower away", "Down for \(Text.seconds(away)) of full load; from its restart until it is current.")
+            case .wiped: ("Follower that has lost its disk", "It restarts with an empty directory, and is replaced.")
+            case .kills:
+                ("Random kills", "kill -9 of random nodes for \(Text.seconds(killSeconds)) of full load; then each key is checked.")
+            case .rolling: ("Rolling restart", "One node after the other gets SIGTERM and restarts, \(openLoop).")
+            }
+        return FindingReport.Section("\(scenario)", title, note: note, variantTitle: scenario == .all ? "keys" : "")
     }
 }

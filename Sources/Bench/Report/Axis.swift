@@ -34,7 +34,7 @@ struct Axis {
     }
 
     /// The position of a value, from 0 at the low end to 1 at the high end.
-    func place(_ value: Double) -> Double {
+    func share(_ value: Double) -> Double {
         let (from, to) = (position(low), position(high))
         return min(1, max(0, (position(value) - from) / (to - from)))
     }

@@ -1,13 +1,9 @@
-/// The results of one scenario for one system in one round.
-package struct Finding: Codable, Sendable {
-    package enum Unit: String, Codable, Sendable {
-        case seconds
-        case microseconds
-        case perSecond
-        case count
-        case bytes
-        case ratio
+/// One measured number.
+package struct Figure: Encodable, Sendable {
+    package enum Unit: String, Encodable, Sendable {
+        case seconds, microseconds, perSecond, count, bytes, ratio, percentile
 
+        /// For a table.
         func text(_ value: Double) -> String {
             switch self {
             case .seconds: Text.seconds(value)
@@ -15,69 +11,83 @@ package struct Finding: Codable, Sendable {
             case .perSecond: Text.number(value) + "/s"
             case .count: Text.number(Int(value.rounded()))
             case .bytes: Text.bytes(value)
-            case .ratio: Text.plain(value, digits: 2)
+            case .ratio, .percentile: Text.plain(value, digits: 2)
             }
         }
 
-        var axis: Plot.Unit {
+        /// For an axis.
+        func label(_ value: Double) -> String {
             switch self {
-            case .seconds: .seconds
-            case .microseconds: .duration
-            case .perSecond: .perSecond
-            case .count, .ratio: .count
-            case .bytes: .bytes
+            case .seconds: Text.short(value) + " s"
+            case .microseconds: Text.duration(value, digits: Text.short)
+            case .perSecond:
+                value >= 1e6 ? Text.short(value / 1e6) + "M" : value >= 1000 ? Text.short(value / 1000) + "k" : Text.short(value)
+            case .count, .ratio: Text.short(value)
+            case .bytes: Text.bytes(value)
+            case .percentile: Text.short(value) + " %"
             }
         }
     }
 
-    package struct Figure: Codable, Sendable {
-        package let name: String
-        package let value: Double
-        package let unit: Unit
+    package let name: String
+    package let value: Double
+    package let unit: Unit
+    /// False if the value fails a check of its benchmark.
+    package let isAllowed: Bool
 
-        package init(_ name: String, _ value: Double, _ unit: Unit) {
-            self.name = name
-            self.value = value
-            self.unit = unit
-        }
+    package init(_ name: String, _ value: Double, _ unit: Unit, allowed: ClosedRange<Double>? = nil) {
+        (self.name, self.value, self.unit, isAllowed) = (name, value, unit, allowed?.contains(value) ?? true)
     }
 
-    package struct Mark: Codable, Sendable {
-        package let at: Double
-        package let text: String
-    }
+    init(_ name: String, _ count: Int, allowed: ClosedRange<Double>? = nil) { self.init(name, Double(count), .count, allowed: allowed) }
 
-    package let scenario: String
-    package let system: String
-    /// The varied parameter: as text for tables, and as a number if plots can use it as their x axis.
-    package let variant: String
-    package let variantNumber: Double?
-    package let round: Int
-    package let figures: [Figure]
-    package let errors: [String: Int]
-    package let timeline: [LoadResult.Point]
-    package let marks: [Mark]
-
-    package init(
-        scenario: String, system: String, variant: String = "", variantNumber: Double? = nil, round: Int, figures: [Figure],
-        errors: [String: Int] = [:], timeline: [LoadResult.Point] = [], marks: [Mark] = []
-    ) {
-        self.scenario = scenario
-        self.system = system
-        self.variant = variant
-        self.variantNumber = variantNumber
-        self.round = round
-        self.figures = figures
-        self.errors = errors
-        self.timeline = timeline
-        self.marks = marks
+    /// Reads every key of loads that were filled, and counts those that are gone.
+    init(missingOf loads: [LoadSettings]) throws {
+        self.init("missing keys", try loads.map { try $0.filling(mix: .get).run().result.missing }.reduce(0, +), allowed: 0...0)
     }
 }
 
+/// What one scenario has measured.
+package struct Measurement {
+    var figures: [Figure]
+    let errors: [String: Int]
+    let variant: String
+    let timeline: [LoadResult.Point]
+    let marks: [Plot.Mark]
+
+    package init(
+        _ figures: [Figure], errors: [String: Int] = [:], variant: String = "", timeline: [LoadResult.Point] = [], marks: [Plot.Mark] = []
+    ) {
+        (self.figures, self.errors, self.variant, self.timeline, self.marks) = (figures, errors, variant, timeline, marks)
+    }
+}
+
+/// The results of one scenario for one system in one round.
+package struct Finding: Encodable, Sendable {
+    package let scenario: String
+    let system: String
+    /// The varied parameter: as text for tables, and as a number if plots can use it as their x axis.
+    let variant: String
+    let variantNumber: Double?
+    let round: Int
+    package let figures: [Figure]
+    let errors: [String: Int]
+    let timeline: [LoadResult.Point]
+    let marks: [Plot.Mark]
+}
+
 extension [Double] {
-    package var median: Double {
+    var median: Double {
         guard !isEmpty else { return .nan }
         let sorted = sorted()
         return (sorted[(count - 1) / 2] + sorted[count / 2]) / 2
+    }
+}
+
+extension Sequence where Element: Hashable {
+    /// Each element once, in the order of its first occurrence.
+    var distinct: [Element] {
+        var seen: Set<Element> = []
+        return filter { seen.insert($0).inserted }
     }
 }

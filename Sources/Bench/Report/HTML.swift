@@ -1,10 +1,10 @@
 /// A self-contained page: it loads no other files.
-package enum HTML {
-    package static func escaped(_ text: String) -> String {
+enum HTML {
+    static func escaped(_ text: String) -> String {
         text.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;").replacing("\"", with: "&quot;")
     }
 
-    package static func page(title: String, subtitle: String, _ sections: [String]) -> String {
+    static func page(title: String, subtitle: String, _ sections: [String]) -> String {
         """
         <!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content="width=device-width, initial-scale=1">
         <title>\(escaped(title))</title><style>\(style)</style>
@@ -16,26 +16,26 @@ package enum HTML {
         """
     }
 
-    package static func section(_ title: String, note: String = "", _ parts: [String]) -> String {
+    static func section(_ title: String, note: String = "", _ parts: [String]) -> String {
         let text = note.isEmpty ? "" : "<p>\(escaped(note))</p>"
         return "<section><h2>\(escaped(title))</h2>\(text)\n\(parts.joined())</section>"
     }
 
     /// Places plots side by side if the window is wide enough.
-    package static func grid(_ plots: [Plot]) -> String { "<div class=plots>\(plots.map(\.html).joined())</div>" }
+    static func grid(_ plots: [Plot]) -> String { "<div class=plots>\(plots.map(\.html).joined())</div>" }
 
     /// Shows the most important figures in large type.
-    package static func cards(_ cards: [(value: String, name: String)]) -> String {
+    static func cards(_ cards: [(value: String, name: String)]) -> String {
         "<div class=cards>"
             + cards.map { "<div><b>\(escaped($0.value))</b><span>\(escaped($0.name))</span></div>" }.joined() + "</div>\n"
     }
 
-    package static func list(_ items: [String]) -> String {
+    static func list(_ items: [String]) -> String {
         "<ul>" + items.map { "<li>\(escaped($0))</li>" }.joined() + "</ul>\n"
     }
 
     /// The first row contains the headings.
-    package static func table(_ rows: [[String]]) -> String {
+    static func table(_ rows: [[String]]) -> String {
         let head = rows.first.map { "<tr>" + $0.map { "<th>\(escaped($0))</th>" }.joined() + "</tr>\n" } ?? ""
         let body = rows.dropFirst().map { "<tr>" + $0.map { "<td>\(escaped($0))</td>" }.joined() + "</tr>\n" }.joined()
         return "<div class=scroll><table><thead>\(head)</thead><tbody>\(body)</tbody></table></div>\n"

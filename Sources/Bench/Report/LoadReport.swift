@@ -23,7 +23,7 @@ package struct LoadReport {
 
     package var text: String {
         var lines = Text.table(rows)
-        if !result.errors.isEmpty { lines += "errors: \(errorText)\n" }
+        if !result.errors.isEmpty { lines += "errors: \(Text.errors(result.errors))\n" }
         for note in notes { lines += note + "\n" }
         return lines
     }
@@ -33,13 +33,8 @@ package struct LoadReport {
             + result.operations.map { operation in
                 let latency = operation.latency
                 let times = [latency.mean, latency.p50, latency.p90, latency.p99, latency.p999, latency.max]
-                return [operation.name, Text.number(operation.count), Text.number(operation.perSecond)] + times.map(Text.duration)
+                return [operation.name, Text.number(operation.count), Text.number(operation.perSecond)] + times.map { Text.duration($0) }
             }
-    }
-
-    private var errorText: String {
-        let sorted = result.errors.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
-        return sorted.map { "\($0.key) \(Text.number($0.value))" }.joined(separator: ", ")
     }
 
     /// Remarks that a reader needs to interpret the figures.
@@ -61,7 +56,7 @@ package struct LoadReport {
 
     // As JSON
 
-    private struct Document: Codable {
+    private struct Document: Encodable {
         let endpoints: [String]
         let clients: Int
         let pipeline: Int
@@ -88,11 +83,10 @@ package struct LoadReport {
     // As a page
 
     package var html: String {
-        let slowest = result.operations.map(\.latency.p99).max() ?? 0
         let cards = [
             (Text.number(result.perSecond), "operations per second"),
-            (Text.duration(result.operations.map(\.latency.p50).max() ?? 0), "median latency"), (Text.duration(slowest), "99th percentile"),
-            (Text.duration(result.operations.map(\.latency.max).max() ?? 0), "longest"), (Text.number(result.errorCount), "errors"),
+            (Text.duration(result.latency(\.p50)), "median latency"), (Text.duration(result.latency(\.p99)), "99th percentile"),
+            (Text.duration(result.latency(\.max)), "longest"), (Text.number(result.errorCount), "errors"),
         ]
         return HTML.page(
             title: title, subtitle: subtitle,
@@ -117,34 +111,34 @@ package struct LoadReport {
             + "values of \(settings.valueSize) bytes, \(Text.seconds(result.seconds))"
     }
 
-    package static func plotsOverTime(_ points: [LoadResult.Point], marks: [Plot.Mark] = []) -> [Plot] {
+    static func plotsOverTime(_ points: [LoadResult.Point], marks: [Plot.Mark] = []) -> [Plot] {
         func latency(_ name: String, _ color: Int, _ value: (LoadResult.Point) -> Double) -> Plot.Series {
-            Plot.Series(name, points.map { ($0.at, value($0) > 0 ? value($0) : .nan) }, color: color)
+            Plot.Series(name: name, points: points.map { ($0.at, value($0) > 0 ? value($0) : .nan) }, color: color)
         }
-        var rates = [Plot.Series("answered", points.map { ($0.at, $0.perSecond) }, color: 0)]
+        var rates = [Plot.Series(name: "answered", points: points.map { ($0.at, $0.perSecond) }, color: 0)]
         if points.contains(where: { $0.errorsPerSecond > 0 }) {
-            rates.append(Plot.Series("errors", points.map { ($0.at, $0.errorsPerSecond) }, color: 1))
+            rates.append(Plot.Series(name: "errors", points: points.map { ($0.at, $0.errorsPerSecond) }, color: 1))
         }
         return [
             Plot("Operations per second", x: .seconds, y: .perSecond, series: rates, marks: marks),
             Plot(
-                "Latency", x: .seconds, y: .duration, isLogarithmic: true,
+                "Latency", x: .seconds, y: .microseconds,
                 series: [latency("p50", 0, \.p50), latency("p99", 2, \.p99), latency("longest", 1, \.max)], marks: marks),
         ]
     }
 
     private var distribution: Plot {
         Plot(
-            "Latency by percentile", x: .percentile, y: .duration, isLogarithmic: true,
+            "Latency by percentile", x: .percentile, y: .microseconds,
             series: result.operations.enumerated().map { color, operation in
-                Plot.Series(operation.name, operation.distribution.map { ($0.percent, $0.microseconds) }, color: color)
+                Plot.Series(name: operation.name, points: operation.distribution.map { ($0.percent, $0.microseconds) }, color: color)
             })
     }
 }
 
 /// Writes machine-readable documents. Keys are sorted, so that two runs can be compared line by line.
-package enum JSON {
-    package static func text(_ value: some Encodable) -> String {
+enum JSON {
+    static func text(_ value: some Encodable) -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         encoder.nonConformingFloatEncodingStrategy = .convertToString(positiveInfinity: "inf", negativeInfinity: "-inf", nan: "nan")

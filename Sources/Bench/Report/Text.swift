@@ -12,10 +12,9 @@ package enum Text {
     package static func number(_ value: Int) -> String { grouped(Double(value)) }
 
     /// Formats microseconds as `85.3 µs`, `12.4 ms` or `3.01 s`.
-    package static func duration(_ microseconds: Double) -> String {
-        if microseconds < 1000 { return number(microseconds) + " µs" }
-        if microseconds < 1_000_000 { return number(microseconds / 1000) + " ms" }
-        return number(microseconds / 1_000_000) + " s"
+    package static func duration(_ microseconds: Double, digits: (Double) -> String = number) -> String {
+        if microseconds < 1000 { return digits(microseconds) + " µs" }
+        return microseconds < 1_000_000 ? digits(microseconds / 1000) + " ms" : digits(microseconds / 1_000_000) + " s"
     }
 
     package static func seconds(_ seconds: Double) -> String { duration(seconds * 1_000_000) }
@@ -35,9 +34,9 @@ package enum Text {
     /// Without trailing zeros, for labels on an axis.
     static func short(_ value: Double) -> String { String(format: "%.6g", value == 0 ? 0 : value) }
 
-    static func shortDuration(_ microseconds: Double) -> String {
-        if microseconds < 1000 { return short(microseconds) + " µs" }
-        return microseconds < 1_000_000 ? short(microseconds / 1000) + " ms" : short(microseconds / 1_000_000) + " s"
+    /// Counts of errors by their code, most frequent first.
+    static func errors(_ counts: [String: Int]) -> String {
+        counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($0.key) \(number($0.value))" }.joined(separator: ", ")
     }
 
     /// With a fixed number of digits after the decimal point.
@@ -46,8 +45,8 @@ package enum Text {
     private static func grouped(_ value: Double) -> String {
         let digits = String(Int(value.rounded().magnitude))
         var text = ""
-        for (place, digit) in digits.enumerated() {
-            if place > 0, (digits.count - place).isMultiple(of: 3) { text.append(",") }
+        for (index, digit) in digits.enumerated() {
+            if index > 0, (digits.count - index).isMultiple(of: 3) { text.append(",") }
             text.append(digit)
         }
         return value < 0 ? "-" + text : text

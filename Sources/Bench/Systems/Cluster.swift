@@ -1,118 +1,128 @@
 import Foundation
+import Processes
 
 /// The servers of one system on this machine. They are started here, and ended by their process ids.
 final class Cluster {
-    let driver: any SystemDriver
+    /// A scenario that adds nodes replaces the driver.
+    var driver: any SystemDriver
     let directory: String
-    private var processes: [ServerProcess?]
+    private(set) var processes: [Int: ChildProcess] = [:]
+
+    /// With this program of util-linux, the kernel kills a server when the benchmark ends for any reason.
+    private static let guardian: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
 
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
     /// because the benchmark would then fill and measure that server instead.
-    init(_ driver: any SystemDriver, in parent: String) throws(BenchFailure) {
+    init(_ driver: any SystemDriver, in parent: String) throws {
         for endpoint in driver.endpoints where (try? Server(endpoint, driver.peer, timeout: 1)) != nil {
             throw BenchFailure("\(endpoint), for \(driver.name), is in use: stop what listens there, or name other ports with --port")
         }
         self.driver = driver
         directory = "\(parent)/\(driver.name.lowercased().filter { $0.isLetter || $0.isNumber })"
-        processes = driver.endpoints.map { _ in nil }
-        do {
-            try? FileManager.default.removeItem(atPath: directory)
-            try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-        } catch {
-            throw BenchFailure("can't make \(directory): \(error.localizedDescription)")
-        }
+        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         try driver.prepare(directory)
     }
 
     deinit {
-        for process in processes { process?.kill() }
+        kill(nodes)
         try? FileManager.default.removeItem(atPath: directory)
     }
 
-    var nodes: Range<Int> { processes.indices }
-    var usage: Usage { Usage(processes.compactMap { $0?.id }) }
-
-    func start(_ node: Int) throws(BenchFailure) {
-        let command = driver.command(node, directory)
-        processes[node] = try ServerProcess(command, log: log(node))
-    }
-
+    var nodes: Range<Int> { driver.endpoints.indices }
+    var usage: Usage { Usage(processes.values.map(\.identifier)) }
+    func data(_ node: Int) -> String { "\(directory)/data\(node + 1)" }
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
-    func startAll() throws(BenchFailure) {
+    func start(_ node: Int) throws {
+        processes[node] = try ChildProcess(Self.guardian + driver.command(node, directory), standardError: log(node))
+    }
+
+    func startAll() throws {
         for node in nodes { try start(node) }
     }
 
-    func kill(_ node: Int) {
-        processes[node]?.kill()
-        processes[node] = nil
+    func kill(_ nodes: some Sequence<Int>) {
+        for node in nodes { processes.removeValue(forKey: node)?.killAndWait() }
     }
 
-    func killAll() {
-        for node in nodes { kill(node) }
-    }
-
+    /// Ends a node with SIGTERM. Kills it if it is still running after 15 seconds.
     func stop(_ node: Int) {
-        processes[node]?.stop()
-        processes[node] = nil
+        processes[node]?.signal(SIGTERM)
+        _ = processes[node]?.wait(seconds: 15)
+        kill([node])
     }
 
     /// Deletes all data of a node.
-    func wipe(_ node: Int) throws(BenchFailure) {
-        try? FileManager.default.removeItem(atPath: "\(directory)/data\(node + 1)")
-        _ = FileManager.default.createFile(atPath: "\(directory)/returning\(node + 1)", contents: nil)
+    func wipe(_ node: Int) throws {
+        try FileManager.default.removeItem(atPath: data(node))
         try driver.prepare(directory)
+    }
+
+    /// Runs a subcommand of the servers' program, and throws its last line if it fails. `meanwhile` is called once the command runs.
+    func run(_ words: [String], meanwhile: (ChildProcess) throws -> Void = { _ in }) throws {
+        let output = "\(directory)/\(words[0]).log"
+        let command = try ChildProcess(Self.guardian + [driver.program] + words, standardError: output)
+        defer { command.killAndWait() }
+        try meanwhile(command)
+        if command.wait(seconds: 7200) != .exited(0) { throw BenchFailure("decree \(words[0]) has failed: \(Self.lastLine(output))") }
     }
 
     // Waiting
 
     /// Waits until every writable node has acknowledged a write, and every node is in contact with a leader and has caught up.
-    func waitUntilWritable(seconds: Double = 60) throws(BenchFailure) {
-        for node in driver.writableNodes {
-            try wait("a write through node \(node + 1) of \(driver.name)", seconds) {
-                guard var server = try? Server(driver.endpoints[node], driver.peer, timeout: 2) else { return false }
+    func waitUntilWritable() throws {
+        for endpoint in driver.writableEndpoints {
+            try wait("a write through \(endpoint)", seconds: 60) {
+                guard var server = try? Server(endpoint, driver.peer, timeout: 2) else { return false }
                 return (try? server.set("a-ready", "1")) != nil && (driver.waitFor > 0 || (try? server.set("b-ready", "1")) != nil)
             }
         }
-        for node in nodes { try waitUntilCurrent(node, seconds: seconds) }
+        for node in nodes { try waitUntilCurrent(node) }
     }
 
     /// Waits until a node has everything that the leader had a moment ago.
-    func waitUntilCurrent(_ node: Int, seconds: Double = 120) throws(BenchFailure) {
-        try wait("node \(node + 1) of \(driver.name) to be current", seconds) {
+    func waitUntilCurrent(_ node: Int) throws {
+        try wait("node \(node + 1) to be current") {
             guard let leader = driver.leader(), let goal = driver.position(leader) else { return false }
             if node == leader { return true }
-            usleep(20_000)
+            Clock.sleep(0.02)
             return driver.position(node).map { $0 >= goal } ?? false
         }
     }
 
-    func leader(seconds: Double = 30) throws(BenchFailure) -> Int {
+    func leader() throws -> Int {
         var found: Int?
-        try wait("a leader of \(driver.name)", seconds) {
+        try wait("a leader", seconds: 30) {
             found = driver.leader()
             return found != nil
         }
         return found ?? 0
     }
 
-    private func wait(_ what: String, _ seconds: Double, _ condition: () -> Bool) throws(BenchFailure) {
-        let deadline = Clock.now() + Clock.nanoseconds(seconds)
-        while !condition() {
-            guard Clock.now() < deadline else { throw BenchFailure("waited \(Text.seconds(seconds)) in vain for \(what): \(lastWords)") }
-            for node in nodes where processes[node]?.hasEnded ?? false {
-                throw BenchFailure("node \(node + 1) of \(driver.name) has ended: \(lastWords)")
-            }
-            usleep(5000)
+    /// Polls a condition. Throws an error after the timeout, or as soon as a server has ended by itself.
+    func wait(_ what: String, seconds: Double = 300, until condition: () -> Bool) throws {
+        var lastLines: String { nodes.map { Self.lastLine(log($0)) }.joined(separator: " | ") }
+        let holds = try Deadline(seconds).wait(pollMilliseconds: 5) {
+            guard let ended = processes.first(where: { $0.value.poll() != nil }) else { return condition() }
+            throw BenchFailure("node \(ended.key + 1) of \(driver.name) has ended: \(lastLines)")
         }
+        if !holds { throw BenchFailure("\(driver.name): waited \(Text.seconds(seconds)) in vain for \(what): \(lastLines)") }
     }
 
-    /// The last line of each node's log.
-    private var lastWords: String {
-        let ends = nodes.map { node in
-            let text = (try? String(contentsOfFile: log(node), encoding: .utf8)) ?? ""
-            return text.split(separator: "\n").last.map(String.init) ?? "no word"
-        }
-        return ends.joined(separator: " | ")
+    private static func lastLine(_ path: String) -> Substring { text(ofFile: path).split(separator: "\n").last ?? "no output" }
+
+    // Measuring
+
+    /// Runs a load, and returns its figures with what the servers have used for it.
+    func measure(_ load: () throws -> LoadOutcome) rethrows -> Measurement {
+        let before = usage
+        let outcome = try load()
+        let (after, result, count) = (usage, outcome.result, Double(max(1, outcome.completed)))
+        let costs = [
+            Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds),
+            Figure("written per operation", (after.written - before.written) / count, .bytes), Figure("memory", after.peakMemory, .bytes),
+            Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
+        ]
+        return Measurement([Figure("throughput", result.perSecond, .perSecond)] + result.latencyFigures + costs, errors: result.errors)
     }
 }

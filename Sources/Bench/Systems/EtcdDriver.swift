@@ -1,32 +1,25 @@
 import Foundation
 
 /// Three etcd members. Clients use their HTTP/JSON gateway.
-package struct EtcdDriver: SystemDriver {
-    package let name = "etcd"
-    package let program = "etcd"
-    package let peer = LoadSettings.Peer.etcd
-    package let endpoints: [Endpoint]
-    package let writableNodes = 0..<3
-    package let waitFor = 0
-    package let failsOver = true
-    private let port: Int
+struct EtcdDriver: SystemDriver {
+    let name: String = "etcd"
+    let program: String = "etcd"
+    let peer: LoadSettings.Peer = .etcd
+    let port: Int
+    /// Whether the nodes that start have lost their data, and join as new members.
+    var isRejoining: Bool = false
 
-    package init(port: Int) {
-        self.port = port
-        endpoints = (0..<3).map { Endpoint(host: "127.0.0.1", port: port + $0) }
-    }
+    var endpoints: [Endpoint] { (0..<3).map { Endpoint(port: port + $0) } }
 
     private func peerURL(_ node: Int) -> String { "http://127.0.0.1:\(port + 10 + node)" }
 
-    package func command(_ node: Int, _ directory: String) -> [String] {
+    func command(_ node: Int, _ directory: String) -> [String] {
         let members = (0..<3).map { "e\($0 + 1)=\(peerURL($0))" }.joined(separator: ",")
         let client = "http://\(endpoints[node])"
-        // The marker file says that the node has lost its data and joins again as a new member.
-        let isReturning = FileManager.default.fileExists(atPath: "\(directory)/returning\(node + 1)")
         return [
             program, "--name", "e\(node + 1)", "--data-dir", "\(directory)/data\(node + 1)", "--listen-client-urls", client,
             "--advertise-client-urls", client, "--listen-peer-urls", peerURL(node), "--initial-advertise-peer-urls", peerURL(node),
-            "--initial-cluster", members, "--initial-cluster-state", isReturning ? "existing" : "new", "--initial-cluster-token", "bench",
+            "--initial-cluster", members, "--initial-cluster-state", isRejoining ? "existing" : "new", "--initial-cluster-token", "bench",
             "--quota-backend-bytes", "8589934592", "--log-level", "error",
         ]
     }
@@ -41,14 +34,9 @@ package struct EtcdDriver: SystemDriver {
         }
     }
 
-    package func leader() -> Int? {
-        for node in endpoints.indices {
-            if let status = status(node), status.leader == status.header.member_id { return node }
-        }
-        return nil
-    }
+    func leader() -> Int? { endpoints.indices.first { status($0).map { $0.leader == $0.header.member_id } ?? false } }
 
-    package func position(_ node: Int) -> UInt64? {
+    func position(_ node: Int) -> UInt64? {
         guard let status = status(node), let leader = status.leader, leader != "0" else { return nil }
         return status.raftAppliedIndex.flatMap { UInt64($0) }
     }
@@ -68,10 +56,8 @@ package struct EtcdDriver: SystemDriver {
     }
 
     /// To etcd, a member that has lost its files is a new member: this removes the old one and adds the new one.
-    package func prepareReturn(_ node: Int) throws(BenchFailure) {
-        guard let helper = endpoints.indices.first(where: { $0 != node && position($0) != nil }) else {
-            throw BenchFailure("no member of etcd answers")
-        }
+    func replace(_ node: Int, in cluster: Cluster) throws {
+        let helper = try helper(for: node)
         let body = try post(helper, "/v3/cluster/member/list", "{}")
         let members = try? JSONDecoder().decode(Members.self, from: Data(body))
         guard let member = members?.members.first(where: { $0.peerURLs.contains(peerURL(node)) }) else {
@@ -79,6 +65,8 @@ package struct EtcdDriver: SystemDriver {
         }
         _ = try post(helper, "/v3/cluster/member/remove", "{\"ID\":\"\(member.ID)\"}")
         _ = try post(helper, "/v3/cluster/member/add", "{\"peerURLs\":[\"\(peerURL(node))\"]}")
+        cluster.driver = EtcdDriver(port: port, isRejoining: true)
+        try cluster.start(node)
     }
 
     private func post(_ node: Int, _ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {

@@ -1,32 +1,26 @@
 import Foundation
 
 /// A Redis server that syncs each write before it answers. With replicas, each write also waits for one of them.
-package struct RedisDriver: SystemDriver {
-    package let name: String
-    package let program = "redis-server"
-    package let peer = LoadSettings.Peer.redis
-    package let endpoints: [Endpoint]
-    package let writableNodes = 0..<1
-    package let waitFor: Int
-    package let failsOver = false
+struct RedisDriver: SystemDriver {
+    let program: String = "redis-server"
+    let failsOver: Bool = false
+    let port: Int
+    let replicas: Int
 
-    package init(port: Int, replicas: Int) {
-        name = replicas > 0 ? "Redis, WAIT 1" : "Redis"
-        endpoints = (0...replicas).map { Endpoint(host: "127.0.0.1", port: port + $0) }
-        waitFor = replicas > 0 ? 1 : 0
-    }
+    var name: String { replicas > 0 ? "Redis, WAIT 1" : "Redis" }
+    var endpoints: [Endpoint] { (0...replicas).map { Endpoint(port: port + $0) } }
+    var waitFor: Int { min(1, replicas) }
 
-    package func prepare(_ directory: String) throws(BenchFailure) {
-        do {
-            for node in endpoints.indices {
-                try FileManager.default.createDirectory(atPath: "\(directory)/data\(node + 1)", withIntermediateDirectories: true)
-            }
-        } catch {
-            throw BenchFailure("can't make \(directory): \(error.localizedDescription)")
+    func prepare(_ directory: String) throws {
+        for node in endpoints.indices {
+            try FileManager.default.createDirectory(atPath: "\(directory)/data\(node + 1)", withIntermediateDirectories: true)
         }
     }
 
-    package func command(_ node: Int, _ directory: String) -> [String] {
+    /// An empty replica fetches everything by itself.
+    func replace(_ node: Int, in cluster: Cluster) throws { try cluster.start(node) }
+
+    func command(_ node: Int, _ directory: String) -> [String] {
         let master = ["--replicaof", "127.0.0.1", String(endpoints[0].port)]
         let durability = ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0"]
         return [program, "--port", String(endpoints[node].port), "--bind", "127.0.0.1", "--dir", "\(directory)/data\(node + 1)"]
@@ -34,9 +28,9 @@ package struct RedisDriver: SystemDriver {
             + (node > 0 ? master : [])
     }
 
-    package func leader() -> Int? { position(0).map { _ in 0 } }
+    func leader() -> Int? { position(0).map { _ in 0 } }
 
-    package func position(_ node: Int) -> UInt64? {
+    func position(_ node: Int) -> UInt64? {
         guard var server = try? Server(endpoints[node], timeout: 1), let answer = try? server.ask(["INFO", "replication"]) else {
             return nil
         }

@@ -1,5 +1,5 @@
 /// Starts, queries and repairs one kind of server. Nodes are numbered from 0. All files are in the cluster's directory.
-package protocol SystemDriver: Sendable {
+protocol SystemDriver: Sendable {
     /// The name in tables.
     var name: String { get }
     /// The executable that starts a server, as a name or a path.
@@ -7,29 +7,41 @@ package protocol SystemDriver: Sendable {
     var peer: LoadSettings.Peer { get }
     /// The address for clients of each node.
     var endpoints: [Endpoint] { get }
-    /// The nodes that accept writes.
-    var writableNodes: Range<Int> { get }
     /// For Redis, the number of replicas that each write waits for.
     var waitFor: Int { get }
-    /// Whether another node takes over from a lost leader. If not, the benchmark restarts the leader at once.
+    /// Whether another node takes over from a lost leader. If not, only the first node accepts writes.
     var failsOver: Bool { get }
 
     /// Creates files that a node needs before its first start.
-    func prepare(_ directory: String) throws(BenchFailure)
+    func prepare(_ directory: String) throws
     func command(_ node: Int, _ directory: String) -> [String]
     /// The node that currently accepts writes, if one is known.
     func leader() -> Int?
     /// How far a node has caught up: it has everything that other nodes had at the same position. Nil while the node does not answer or has
     /// no contact with the others.
     func position(_ node: Int) -> UInt64?
-    /// Called before the start of a node that has lost its files.
-    func prepareReturn(_ node: Int) throws(BenchFailure)
-    /// Called after the start of a node that has lost its files.
-    func completeReturn(_ node: Int) throws(BenchFailure)
+    /// Starts a node that has lost its files, and makes it a member again.
+    func replace(_ node: Int, in cluster: Cluster) throws
 }
 
 extension SystemDriver {
-    package func prepare(_ directory: String) throws(BenchFailure) {}
-    package func prepareReturn(_ node: Int) throws(BenchFailure) {}
-    package func completeReturn(_ node: Int) throws(BenchFailure) {}
+    var peer: LoadSettings.Peer { .redis }
+    var waitFor: Int { 0 }
+    var failsOver: Bool { true }
+    var writableEndpoints: [Endpoint] { failsOver ? endpoints : [endpoints[0]] }
+
+    func prepare(_ directory: String) throws {}
+
+    /// A node other than `node` that has contact with its group.
+    func helper(for node: Int) throws -> Int {
+        if let other = endpoints.indices.first(where: { $0 != node && position($0) != nil }) { return other }
+        throw BenchFailure("no other node of \(name) answers, so node \(node + 1) can't be replaced")
+    }
+
+    /// A closed loop of writes through one node, or through all that accept writes.
+    func load(_ keys: KeySpace, at node: Int? = nil) -> LoadSettings {
+        var load = LoadSettings(endpoints: node.map { [endpoints[$0]] } ?? writableEndpoints, keys: keys)
+        (load.peer, load.waitFor, load.warmUp) = (peer, waitFor, 0)
+        return load
+    }
 }

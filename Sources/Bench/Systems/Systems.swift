@@ -1,36 +1,30 @@
-import Foundation
+import ArgumentParser
+import Processes
 
-/// The systems that can be compared on this machine.
-package struct Systems {
-    package static let names = ["decree", "etcd", "redis", "redis-wait"]
+/// The systems that a benchmark compares.
+struct Systems: ParsableArguments {
+    @Option(parsing: .upToNextOption, help: "Some of: decree etcd redis redis-wait (two replicas, WAIT 1).")
+    var systems: [String] = ["decree", "etcd", "redis", "redis-wait"]
 
-    /// Returns a driver for each of `names` whose program is installed. Passes a message about the others to `say`.
-    package static func drivers(
-        _ names: [String], program: String, port: Int, say: (String) -> Void
-    ) throws(BenchFailure) -> [any SystemDriver] {
-        var drivers: [any SystemDriver] = []
-        for name in names {
-            let driver: any SystemDriver
+    @Option(help: "The first of 400 ports on 127.0.0.1.")
+    var port: Int = 17_000
+
+    /// Returns a driver for each system that is installed, and reports the others.
+    func drivers(on testbed: Testbed) throws -> [any SystemDriver] {
+        let drivers = try systems.map { name -> any SystemDriver in
             switch name {
-            case "decree": driver = DecreeDriver(program: program, port: port)
-            case "etcd": driver = EtcdDriver(port: port + 100)
-            case "redis": driver = RedisDriver(port: port + 200, replicas: 0)
-            case "redis-wait": driver = RedisDriver(port: port + 300, replicas: 2)
-            default: throw .usage("'\(name)' is no system: one of \(Self.names.joined(separator: ", "))")
-            }
-            if isInstalled(driver.program) {
-                drivers.append(driver)
-            } else {
-                say("\(driver.name) is left out: \(driver.program) is not installed (Debian: apt-get install redis-server etcd-server)")
+            case "decree": DecreeDriver(program: testbed.program, port: port)
+            case "etcd": EtcdDriver(port: port + 100)
+            case "redis": RedisDriver(port: port + 200, replicas: 0)
+            case "redis-wait": RedisDriver(port: port + 300, replicas: 2)
+            default: throw BenchFailure.usage("'\(name)' is no system: one of decree, etcd, redis, redis-wait")
             }
         }
-        guard !drivers.isEmpty else { throw BenchFailure("none of the systems is installed") }
-        return drivers
-    }
-
-    private static func isInstalled(_ program: String) -> Bool {
-        if program.contains("/") { return access(program, X_OK) == 0 }
-        let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").split(separator: ":")
-        return folders.contains { access("\($0)/\(program)", X_OK) == 0 }
+        for driver in drivers where Program.path(of: driver.program) == nil {
+            testbed.say("\(driver.name) is left out: \(driver.program) is not installed (Debian: apt-get install redis-server etcd-server)")
+        }
+        let installed = drivers.filter { Program.path(of: $0.program) != nil }
+        guard !installed.isEmpty else { throw BenchFailure("none of the systems is installed") }
+        return installed
     }
 }

@@ -1,6 +1,6 @@
 import Glibc
-import Histogram
 import Randomness
+import Synchronization
 
 /// Connects servers on one machine as if they were far apart: datagrams and the bytes of connections arrive after a delay.
 ///
@@ -21,21 +21,23 @@ package final class Relay {
 
     /// The relay's own delays and CPU use.
     package struct Report: Sendable {
-        package var parcels = 0
-        package var lost = 0
-        /// How late the relay delivered data, in microseconds after the intended time.
-        package var lateMedian = 0.0
-        package var lateP99 = 0.0
-        package var lateMax = 0.0
+        /// How long after its due time the relay delivered each parcel.
+        package let late: LatencyHistogram
+        package let lost: Int
         /// As a share of one processor.
-        package var busy = 0.0
+        let busy: Double
+
+        var figures: [Figure] {
+            [("handed over late, p50", 50.0), ("p99", 99), ("longest", 100)].map { Figure($0, late.percentile($1), .microseconds) }
+                + [Figure("of a processor", busy, .ratio), Figure("pieces", late.count), Figure("lost", lost)]
+        }
     }
 
-    private struct Door {
+    private struct Listener {
         let link: Link
         let target: SocketAddress
         let datagrams: Int32
-        let listener: Int32
+        let connections: Int32
         var line = RelayLine()
     }
 
@@ -45,7 +47,7 @@ package final class Relay {
         case stream(RelayStream, side: Int)
     }
 
-    private var doors: [Door] = []
+    private var listeners: [Listener] = []
     private var sources: [Int: Source] = [:]
     private var streams: [RelayStream] = []
     private var poller: Poller
@@ -55,67 +57,52 @@ package final class Relay {
     /// The share of datagrams that the relay drops. It delays the same share of a connection's data by another round trip, as if TCP had
     /// retransmitted it.
     private let loss: Double
-    private var late = Histogram<UInt32>(
-        lowestDiscernibleValue: 64, highestTrackableValue: 60 * Clock.second, numberOfSignificantValueDigits: .three)
+    private var late: LatencyHistogram = LatencyHistogram()
     private var lost = 0
 
-    package init(_ links: [Link], jitter: UInt64 = 0, loss: Double = 0, seed: UInt64 = 1) throws(BenchFailure) {
+    private init(_ links: [Link], jitter: UInt64, loss: Double, seed: UInt64) throws(BenchFailure) {
         poller = try Poller()
         self.jitter = jitter
         self.loss = loss
         random = SplitMix64(seed: seed)
         for (index, link) in links.enumerated() {
-            let target = try Endpoint(host: "127.0.0.1", port: link.target).resolved()
-            let datagrams = try Self.bound(link.port, SOCK_DGRAM)
+            let target = try Endpoint(port: link.target).resolved()
+            let datagrams = try Socket.bound(to: link.port, SOCK_DGRAM)
             sources[Int(datagrams)] = .datagrams(index)
-            let listener = try Self.bound(link.port, SOCK_STREAM)
+            let listener = try Socket.bound(to: link.port, SOCK_STREAM)
             sources[Int(listener)] = .listener(index)
-            doors.append(Door(link: link, target: target, datagrams: datagrams, listener: listener))
+            listeners.append(Listener(link: link, target: target, datagrams: datagrams, connections: listener))
             for socket in [datagrams, listener] { poller.add(socket, as: Int(socket), forWriting: false) }
         }
     }
 
     deinit {
-        for door in doors {
-            close(door.datagrams)
-            close(door.listener)
+        for listener in listeners {
+            close(listener.datagrams)
+            close(listener.connections)
         }
     }
 
-    private static func bound(_ port: Int, _ kind: __socket_type) throws(BenchFailure) -> Int32 {
-        let socket = Glibc.socket(AF_INET, Int32(kind.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
-        var yes: Int32 = 1
-        if kind == SOCK_STREAM { setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size)) }
-        var room: Int32 = 4 << 20
-        setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &room, socklen_t(MemoryLayout<Int32>.size))
-        let address = try Endpoint(host: "127.0.0.1", port: port).resolved()
-        guard address.with({ bind(socket, $0, $1) }) == 0, kind == SOCK_DGRAM || listen(socket, 64) == 0 else {
-            let text = String(cString: strerror(errno))
-            close(socket)
-            throw BenchFailure("port \(port) of the relay: \(text)")
-        }
-        return socket
+    /// Opens the ports, and relays on another thread.
+    package static func start(_ links: [Link], jitter: UInt64 = 0, loss: Double = 0, seed: UInt64 = 1) throws -> Background<Report> {
+        let relay = Mutex(try Relay(links, jitter: jitter, loss: loss, seed: seed))
+        return Background { control in relay.withLock { $0.run(control: control) } }
     }
 
-    /// Runs until `control` stops it.
-    package func run(control: LoadControl) -> Report {
+    private func run(control: LoadControl) -> Report {
         let (start, cpu) = (Clock.now(), Clock.threadCPU())
         while !control.isStopping {
-            for place in 0..<poller.wait(nanoseconds: waitLength(Clock.now())) {
-                let index = poller.ready(place).index
+            for event in 0..<poller.wait(nanoseconds: waitLength(Clock.now())) {
+                let index = poller.ready(event).index
                 if let source = sources[index] { take(from: source, Clock.now()) }
             }
             deliver(Clock.now())
         }
-        let busy = Double(Clock.threadCPU() - cpu) / Double(max(1, Clock.now() - start))
-        func microseconds(_ percent: Double) -> Double { late.totalCount == 0 ? 0 : Double(late.valueAtPercentile(percent)) / 1000 }
-        return Report(
-            parcels: Int(late.totalCount), lost: lost, lateMedian: microseconds(50), lateP99: microseconds(99), lateMax: microseconds(100),
-            busy: busy)
+        return Report(late: late, lost: lost, busy: Double(Clock.threadCPU() - cpu) / Double(max(1, Clock.now() - start)))
     }
 
     private func waitLength(_ now: UInt64) -> UInt64 {
-        let dues = doors.compactMap(\.line.nextDue) + streams.flatMap { $0.lines.compactMap(\.nextDue) }
+        let dues = listeners.compactMap(\.line.nextDue) + streams.flatMap { $0.lines.compactMap(\.nextDue) }
         guard let next = dues.min() else { return Clock.second / 20 }
         return next > now ? min(next - now, Clock.second / 20) : 0
     }
@@ -138,31 +125,30 @@ package final class Relay {
     private func readDatagrams(_ index: Int, _ now: UInt64) {
         var bytes = [UInt8](repeating: 0, count: 65_536)
         while true {
-            let count = recv(doors[index].datagrams, &bytes, bytes.count, 0)
+            let count = recv(listeners[index].datagrams, &bytes, bytes.count, 0)
             guard count >= 0 else { return }
             if isUnlucky() {
                 lost += 1
             } else {
-                doors[index].line.append(Array(bytes[..<count]), due: now + doors[index].link.delay + extra())
+                listeners[index].line.append(Array(bytes[..<count]), due: now + listeners[index].link.delay + extra())
             }
         }
     }
 
     private func accept(_ index: Int) {
-        let accepted = Glibc.accept(doors[index].listener, nil, nil)
+        let accepted = Glibc.accept(listeners[index].connections, nil, nil)
         guard accepted >= 0 else { return }
         let target = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         // Within one machine, connect(2) succeeds or fails at once.
-        guard doors[index].target.with({ connect(target, $0, $1) }) == 0 else {
+        guard listeners[index].target.with({ connect(target, $0, $1) }) == 0 else {
             close(accepted)
             close(target)
             return
         }
-        let stream = RelayStream(from: accepted, to: target, delay: doors[index].link.delay)
+        let stream = RelayStream(from: accepted, to: target, delay: listeners[index].link.delay)
         streams.append(stream)
-        var yes: Int32 = 1
         for (side, socket) in stream.sockets.enumerated() {
-            setsockopt(socket, Int32(IPPROTO_TCP), TCP_NODELAY, &yes, socklen_t(MemoryLayout<Int32>.size))
+            Socket.setNoDelay(socket)
             sources[Int(socket)] = .stream(stream, side: side)
             poller.add(socket, as: Int(socket), forWriting: false)
         }
@@ -171,12 +157,12 @@ package final class Relay {
     // Delivery
 
     private func deliver(_ now: UInt64) {
-        for index in doors.indices {
-            while let parcel = doors[index].line.take(by: now) {
+        for index in listeners.indices {
+            while let parcel = listeners[index].line.take(by: now) {
                 late.record(now - parcel.due)
-                let socket = doors[index].datagrams
+                let socket = listeners[index].datagrams
                 // A datagram is lost if the socket has no room or nobody listens, as on a real network.
-                _ = doors[index].target.with { Int32(sendto(socket, parcel.bytes, parcel.bytes.count, 0, $0, $1)) }
+                _ = listeners[index].target.with { Int32(sendto(socket, parcel.bytes, parcel.bytes.count, 0, $0, $1)) }
             }
         }
         for stream in streams { stream.deliver(now: now) { late.record($0) } }

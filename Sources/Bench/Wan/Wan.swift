@@ -1,111 +1,112 @@
-import Foundation
+import ArgumentParser
 
 /// Measures Decree with nodes and clients in three datacenters that are far apart.
-package struct Wan {
-    private let settings: WanSettings
-    private let program: String
-    private let port: Int
-    private let directory: String
-    private let say: (String) -> Void
-
-    package init(
-        _ settings: WanSettings, program: String, port: Int, in directory: String, say: @escaping (String) -> Void
-    ) throws(BenchFailure) {
-        self.settings = try settings.validated()
-        self.program = program
-        self.port = port
-        self.directory = directory
-        self.say = say
+package struct Wan: ParsableArguments {
+    package enum Kind: CaseIterable {
+        case write, read, local
     }
 
-    /// The peer port of `node` in the cluster file of `reader`. A node uses its own port directly, and reaches the others through the
-    /// relay.
-    private static func peerPort(_ port: Int, of node: Int, seenBy reader: Int) -> Int {
-        node == reader ? port + 10 + node : port + 30 + 3 * reader + node
+    @Option(
+        parsing: .upToNextOption,
+        help: ArgumentHelp("Round trips between datacenters 1 and 2, 1 and 3, 2 and 3.", valueName: "milliseconds"))
+    var rtt: [Double] = [30, 60, 90]
+
+    @Option(help: ArgumentHelp("Up to so much more, each way.", valueName: "milliseconds"))
+    var jitter: Double = 0
+
+    @Option(help: ArgumentHelp("Of datagrams.", valueName: "percent"))
+    var loss: Double = 0
+
+    @Option(help: "How long is measured.")
+    var seconds: Double = 20
+
+    @Option(help: ArgumentHelp("Of each kind of operation, for each datacenter and shard.", valueName: "per-second"))
+    var rate: Double = 20
+
+    @Option(help: "The first of 40 ports on 127.0.0.1.")
+    var port: Int = 17_500
+
+    @Option(help: "Of jitter, loss and keys.")
+    var seed: UInt64 = 1
+
+    package init() {}
+
+    /// In milliseconds.
+    private func roundTrip(_ one: Int, _ other: Int) -> Double { one == other ? 0 : rtt[one + other - 1] }
+
+    /// The lower bound that the distances set: a round trip to the leader and, for a write, another one from the leader to the nearest
+    /// other node.
+    package func bound(_ kind: Kind, client: Int, leader: Int) -> Double {
+        let nearest = (0..<3).filter { $0 != leader }.map { roundTrip(leader, $0) }.min() ?? 0
+        return kind == .local ? 0 : roundTrip(client, leader) + (kind == .write ? nearest : 0)
     }
 
-    private var links: [Relay.Link] {
-        (0..<3).flatMap { reader in
-            (0..<3).filter { $0 != reader }.map { node in
-                Relay.Link(
-                    port: Self.peerPort(port, of: node, seenBy: reader), target: port + 10 + node,
-                    delay: UInt64(settings.roundTrip(reader, node) / 2 * 1e6))
-            }
-        }
-    }
-
-    package func run() throws(BenchFailure) -> [Finding] {
-        let relay = try RelayThread(links, jitter: UInt64(settings.jitter * 1e6), loss: settings.loss / 100, seed: settings.seed)
-        let port = port
-        let driver = DecreeDriver(program: program, port: port) { Self.peerPort(port, of: $0, seenBy: $1) }
-        let cluster = try Cluster(driver, in: directory)
-        try cluster.startAll()
-        try cluster.waitUntilWritable()
-        let leaders = try leaders(driver)
-        let ballots = driver.ballots()
-        say("three datacenters serve; shards are led by \(leaders.map { "dc\($0 + 1)" }.joined(separator: " and "))")
-        var findings = try measure(driver, leaders)
-        let elections = driver.ballots().map { ballot, round in round > ballots[ballot] ?? 0 ? Double(round - (ballots[ballot] ?? 0)) : 0 }
-        cluster.killAll()
-        let report = try relay.stop()
-        let figures = [
-            Finding.Figure("handed over late, p50", report.lateMedian, .microseconds),
-            Finding.Figure("p99", report.lateP99, .microseconds), Finding.Figure("longest", report.lateMax, .microseconds),
-            Finding.Figure("of a processor", report.busy, .ratio), Finding.Figure("pieces", Double(report.parcels), .count),
-            Finding.Figure("lost", Double(report.lost), .count), Finding.Figure("elections", elections.reduce(0, +), .count),
-        ]
-        findings.append(Finding(scenario: "relay", system: "relay", round: 1, figures: figures))
-        return findings
-    }
-
-    /// Waits until each shard's preferred leader leads.
-    private func leaders(_ driver: DecreeDriver) throws(BenchFailure) -> [Int] {
-        let deadline = Clock.now() + 60 * Clock.second
-        while driver.leaders() != [0, 1] {
-            guard Clock.now() < deadline else {
-                throw BenchFailure("the shards' leaders are \(driver.leaders()) after a minute, not dc1 and dc2")
-            }
-            usleep(50_000)
-        }
-        return [0, 1]
-    }
-
-    private func measure(_ driver: DecreeDriver, _ leaders: [Int]) throws(BenchFailure) -> [Finding] {
-        var loads: [(kind: WanSettings.Kind, client: Int, shard: Int, thread: LoadThread)] = []
-        for (shard, prefix) in ["a", "b"].enumerated() {
-            let keys = try KeySpace(count: 1000, prefixes: [.init(prefix)])
-            _ = try LoadLoop(LoadSettings(endpoints: [driver.endpoints[leaders[shard]]], keys: keys).filling()).run()
-            for client in 0..<3 {
-                for kind in WanSettings.Kind.allCases {
-                    var load = LoadSettings(endpoints: [driver.endpoints[client]], keys: keys)
-                    load.mix = kind == .write ? .set : .get
-                    load.isReadOnly = kind == .local
-                    load.rate = settings.rate
-                    load.clients = 64
-                    load.seconds = settings.seconds
-                    load.seed = settings.seed &+ UInt64(loads.count)
-                    loads.append((kind, client, shard, LoadThread(load)))
+    package func run(on testbed: Testbed) throws -> FindingReport {
+        try require(rtt.count == 3 && rtt.allSatisfy { (0...2000).contains($0) }, "rtt: three numbers of milliseconds, up to 2000")
+        try require((0...1000).contains(jitter), "jitter: 0 to 1000 ms")
+        try require((0...50).contains(loss), "loss: 0 to 50 %")
+        try require(seconds > 0 && rate > 0 && rate <= 1000, "seconds: above 0; rate: above 0, up to 1000")
+        var driver = DecreeDriver(program: testbed.program, port: port)
+        driver.relayPort = { [port] from, to in from == to ? nil : port + 30 + 3 * from + to }
+        let links = (0..<3).flatMap { from in
+            (0..<3).compactMap { to in
+                driver.relayPort(from, to).map {
+                    Relay.Link(port: $0, target: driver.peerPort(to), delay: UInt64(roundTrip(from, to) / 2 * 1e6))
                 }
             }
         }
-        var findings: [Finding] = []
-        for load in loads {
-            let result = try load.thread.result().result
-            let bound = 1000 * settings.bound(load.kind, client: load.client, leader: leaders[load.shard])
-            findings.append(finding(load.kind, load.client, load.shard, result, bound))
-        }
-        return findings
+        let relay = try Relay.start(links, jitter: UInt64(jitter * 1e6), loss: loss / 100, seed: seed)
+        let cluster = try testbed.start(driver)
+        try cluster.wait("the preferred leaders", seconds: 60) { driver.leader(of: "shard1") == 0 && driver.leader(of: "shard2") == 1 }
+        testbed.say("three datacenters serve; shards are led by dc1 and dc2")
+        var report = emptyReport
+        let rounds = driver.rounds()
+        try measure(driver, into: &report)
+        let elections = Figure("elections", max(0, Int(driver.rounds()) - Int(rounds)))
+        cluster.kill(cluster.nodes)
+        report.add(Measurement(try relay.stop().figures + [elections]), "relay", "relay")
+        return report
     }
 
-    private func finding(_ kind: WanSettings.Kind, _ client: Int, _ shard: Int, _ result: LoadResult, _ bound: Double) -> Finding {
-        let latency = result.operations.first?.latency ?? LoadResult.Latency()
-        var figures = [
-            Finding.Figure("bound", bound, .microseconds), Finding.Figure("p50", latency.p50, .microseconds),
-            Finding.Figure("p99", latency.p99, .microseconds), Finding.Figure("operations", Double(result.count), .count),
-        ]
-        if bound > 0 { figures.append(Finding.Figure("p50 / bound", latency.p50 / bound, .ratio)) }
-        return Finding(
-            scenario: kind.rawValue, system: "Datacenter\(client + 1)", variant: "shard\(shard + 1)", round: 1, figures: figures,
-            errors: result.errors)
+    /// Each shard's leader is the node with the same index.
+    private func measure(_ driver: DecreeDriver, into report: inout FindingReport) throws {
+        var loads: [(kind: Kind, client: Int, shard: Int, load: Background<LoadOutcome>)] = []
+        for (shard, prefix) in ["a", "b"].enumerated() {
+            let keys = try KeySpace(count: 1000, prefixes: [.init(prefix)])
+            try driver.load(keys, at: shard).filling().run()
+            for client in 0..<3 {
+                for kind in Kind.allCases {
+                    var load = driver.load(keys, at: client)
+                    (load.mix, load.isReadOnly) = (kind == .write ? .set : .get, kind == .local)
+                    (load.rate, load.warmUp, load.seconds, load.seed) = (rate, 1, seconds, seed &+ UInt64(loads.count))
+                    loads.append((kind, client, shard, load.start()))
+                }
+            }
+        }
+        for (kind, client, shard, load) in loads {
+            let (result, bound) = (try load.result().result, 1000 * bound(kind, client: client, leader: shard))
+            var figures = [
+                Figure("bound", bound, .microseconds), Figure("p50", result.latency(\.p50), .microseconds),
+                Figure("p99", result.latency(\.p99), .microseconds), Figure("operations", result.count),
+            ]
+            if bound > 0 { figures.append(Figure("p50 / bound", result.latency(\.p50) / bound, .ratio)) }
+            report.add(Measurement(figures, errors: result.errors, variant: "shard\(shard + 1)"), "\(kind)", "Datacenter\(client + 1)")
+        }
+    }
+
+    private var emptyReport: FindingReport {
+        FindingReport(
+            title: "Three datacenters",
+            subtitle: "Round trips of \(rtt.map { Text.number($0) }.joined(separator: "/")) ms, jitter of up to \(Text.number(jitter)) ms, "
+                + "\(Text.number(loss)) % of datagrams lost; open loops of \(Text.number(rate)) operations a second each, for "
+                + "\(Text.seconds(seconds)). shard1 is led by Datacenter1, shard2 by Datacenter2.",
+            sections: [
+                .init(
+                    "write", "Writes", note: "The bound: a round trip to the leader, and one to its nearest peer.", variantTitle: "shard"),
+                .init(
+                    "read", "Linearizable reads", note: "The bound: a round trip to the leader, which has a lease.", variantTitle: "shard"),
+                .init("local", "READONLY reads", note: "Answered by the client's own datacenter.", variantTitle: "shard"),
+                .init("relay", "The relay", note: "How late it delivers, and its CPU use. Elections count from when all nodes served."),
+            ])
     }
 }

@@ -22,19 +22,4 @@ enum Base64 {
         }
         queue.commit(end)
     }
-
-    static func decoded(_ text: some Collection<UInt8>) -> [UInt8]? {
-        var bytes: [UInt8] = []
-        var (group, bits) = (0, 0)
-        for letter in text where letter != padding {
-            guard let value = letters.firstIndex(of: letter) else { return nil }
-            group = (group << 6 | value) & 0xFFFF
-            bits += 6
-            if bits >= 8 {
-                bits -= 8
-                bytes.append(UInt8(truncatingIfNeeded: group >> bits))
-            }
-        }
-        return bytes
-    }
 }

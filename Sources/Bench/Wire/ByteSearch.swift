@@ -4,11 +4,11 @@ import Glibc
 enum ByteSearch {
     static func first(_ pattern: [UInt8], in bytes: UnsafeBufferPointer<UInt8>, from start: Int, to end: Int) -> Range<Int>? {
         guard let base = bytes.baseAddress else { return nil }
-        var place = start
-        while place + pattern.count <= end, let found = memchr(base + place, Int32(pattern[0]), end - place - pattern.count + 1) {
-            place = UnsafeRawPointer(found) - UnsafeRawPointer(base)
-            if memcmp(found, pattern, pattern.count) == 0 { return place..<place + pattern.count }
-            place += 1
+        var offset = start
+        while offset + pattern.count <= end, let found = memchr(base + offset, Int32(pattern[0]), end - offset - pattern.count + 1) {
+            offset = UnsafeRawPointer(found) - UnsafeRawPointer(base)
+            if memcmp(found, pattern, pattern.count) == 0 { return offset..<offset + pattern.count }
+            offset += 1
         }
         return nil
     }

@@ -13,17 +13,12 @@ enum Decimal {
     /// Writes the digits so that they end before `end`. With `start`, pads them with zeros from there.
     static func put(_ number: Int, from start: Int? = nil, endingAt end: Int, in bytes: UnsafeMutableBufferPointer<UInt8>) {
         var rest = UInt(number)
-        var place = end
+        var offset = end
         repeat {
-            place -= 1
-            bytes[place] = UInt8(ascii: "0") + UInt8(rest % 10)
+            offset -= 1
+            bytes[offset] = UInt8(ascii: "0") + UInt8(rest % 10)
             rest /= 10
-        } while rest > 0
-        guard let start else { return }
-        while place > start {
-            place -= 1
-            bytes[place] = UInt8(ascii: "0")
-        }
+        } while rest > 0 || offset > start ?? end
     }
 
     static func value(_ digits: some Collection<UInt8>) -> Int? {

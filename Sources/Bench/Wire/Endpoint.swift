@@ -4,12 +4,12 @@ import Glibc
 package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     package let host: String
     package let port: Int
-    /// A Unix socket that leads to the server, and is used in its place.
+    /// A Unix socket that leads to the server, and is used instead.
     package var relayPath: String?
 
     package var description: String { "\(host):\(port)" }
 
-    package init(host: String, port: Int) {
+    package init(host: String = "127.0.0.1", port: Int) {
         self.host = host
         self.port = port
     }

@@ -98,24 +98,24 @@ enum HTTPResponse {
         _ bytes: UnsafeBufferPointer<UInt8>, from start: Int, _ status: Int
     ) throws(MalformedReply) -> (status: Int, body: Range<Int>, end: Int)? {
         var body: Range<Int>?
-        var place = start
-        while let line = ByteSearch.first(lineEnd, in: bytes, from: place, to: bytes.count) {
-            let digits = String(decoding: bytes[place..<line.lowerBound], as: UTF8.self)
+        var offset = start
+        while let line = ByteSearch.first(lineEnd, in: bytes, from: offset, to: bytes.count) {
+            let digits = String(decoding: bytes[offset..<line.lowerBound], as: UTF8.self)
             guard let length = Int(digits, radix: 16), (0...bodyBytesMax).contains(length) else { throw MalformedReply(bytes) }
             if length == 0 { return trailer(bytes, from: line.upperBound).map { (status, body ?? start..<start, $0) } }
             body = body ?? line.upperBound..<line.upperBound + length
-            place = line.upperBound + length + lineEnd.count
-            guard place <= bytes.count else { return nil }
+            offset = line.upperBound + length + lineEnd.count
+            guard offset <= bytes.count else { return nil }
         }
         return nil
     }
 
     /// The end of the fields after the last chunk.
     private static func trailer(_ bytes: UnsafeBufferPointer<UInt8>, from start: Int) -> Int? {
-        var place = start
-        while let line = ByteSearch.first(lineEnd, in: bytes, from: place, to: bytes.count) {
-            if line.lowerBound == place { return line.upperBound }
-            place = line.upperBound
+        var offset = start
+        while let line = ByteSearch.first(lineEnd, in: bytes, from: offset, to: bytes.count) {
+            if line.lowerBound == offset { return line.upperBound }
+            offset = line.upperBound
         }
         return nil
     }

@@ -1,4 +1,5 @@
 import Glibc
+import RESP
 
 /// RESP2, which Redis, Valkey and Decree speak.
 package struct RedisDialect {
@@ -12,13 +13,7 @@ package struct RedisDialect {
     package init(isReadOnly: Bool = false, waitFor: Int = 0) {
         self.isReadOnly = isReadOnly
         self.waitFor = waitFor
-        wait = waitFor > 0 ? Self.command(["WAIT", String(waitFor), "0"]) : []
-    }
-
-    static func command(_ words: [String]) -> [UInt8] {
-        var bytes = Array("*\(words.count)\r\n".utf8)
-        for word in words { bytes += Array("$\(word.utf8.count)\r\n\(word)\r\n".utf8) }
-        return bytes
+        wait = waitFor > 0 ? RESPValue.request(["WAIT", String(waitFor), "0"]) : []
     }
 
     func writeSet(_ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {

@@ -1,3 +1,6 @@
+import Foundation
+import RESP
+
 /// A server's answer.
 package enum Reply: Hashable {
     case done
@@ -27,6 +30,8 @@ package struct MalformedReply: Error, Hashable {
     init(_ bytes: UnsafeBufferPointer<UInt8>) {
         start = String(decoding: bytes.prefix(60).prefix { $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }, as: UTF8.self)
     }
+
+    func failure(at endpoint: Endpoint) -> BenchFailure { BenchFailure("\(endpoint) answers '\(start)': is it the server it should be?") }
 }
 
 /// The two kinds of requests for a key.
@@ -51,7 +56,7 @@ package enum Dialect {
     /// The first bytes on each connection, and the number of replies to them.
     var greeting: (bytes: [UInt8], replyCount: Int) {
         switch self {
-        case .redis(let dialect): dialect.isReadOnly ? (RedisDialect.command(["READONLY"]), 1) : ([], 0)
+        case .redis(let dialect): dialect.isReadOnly ? (RESPValue.request(["READONLY"]), 1) : ([], 0)
         case .etcd: ([], 0)
         }
     }
@@ -78,7 +83,7 @@ package enum Dialect {
     package func decoded(_ value: UnsafeBufferPointer<UInt8>) -> [UInt8] {
         switch self {
         case .redis: Array(value)
-        case .etcd: Base64.decoded(value) ?? []
+        case .etcd: Array(Data(base64Encoded: Data(value)) ?? Data())
         }
     }
 }

@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import Synchronization
 import Testing
@@ -75,7 +76,7 @@ final class Cluster: Sendable {
         let path = directory + "/applied.yaml"
         try writeConfiguration(shards: shards, to: path)
         let (ending, output) = try Program.run([DecreeExecutable.path, "apply", "--config", path, "--wait", "60"], seconds: 180)
-        guard ending == .exited(0) else { throw ChildProcess.Failure(description: "decree apply ends with \(ending):\n\(output)") }
+        guard ending == .exited(0) else { throw HarnessFailure(description: "decree apply ends with \(ending):\n\(output)") }
     }
 
     var configuration: String { directory + "/cluster.yaml" }

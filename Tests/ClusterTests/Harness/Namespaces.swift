@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 
 /// Three network namespaces, each connected by a veth pair to a bridge in a fourth one. The machine's own network does not change.
@@ -139,6 +140,6 @@ struct Namespaces: Sendable {
 
     private func check(_ words: [String]) throws {
         let (ending, output) = try Program.run(words)
-        if ending != .exited(0) { throw ChildProcess.Failure(description: "\(words.joined(separator: " ")): \(output)") }
+        if ending != .exited(0) { throw HarnessFailure(description: "\(words.joined(separator: " ")): \(output)") }
     }
 }

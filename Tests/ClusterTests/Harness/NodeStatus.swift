@@ -13,6 +13,8 @@ struct NodeStatus: Decodable {
         var featureLevel: Int?
         var tableHash: TableHash?
         var keyMoves: [KeyMove]?
+        var olderCopy: String?
+        var hasRoom: Bool?
 
         var hasReplica: Bool { role != "none" }
     }

@@ -17,7 +17,7 @@ final class NotifySocket: Sendable {
         let isBound = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { bind(descriptor, $0, length) } == 0
         }
-        guard isBound else { throw ChildProcess.Failure(description: "\(name): \(String(cString: strerror(errno)))") }
+        guard isBound else { throw HarnessFailure(description: "\(name): \(String(cString: strerror(errno)))") }
         var limit = timeval(tv_sec: 30, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
     }

@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import RESP
 import Testing
@@ -45,7 +46,7 @@ struct ReleasedFiles: Sendable, CustomTestStringConvertible {
         try JSONDecoder().decode([Recorded].self, from: Data(try text("answers.json").utf8)).map { row in
             let parts = row.value.items
             guard parts.count == 3, case .integer(let database) = parts[0] else {
-                throw ChildProcess.Failure(description: "answers.json has \(row.value.shown)")
+                throw HarnessFailure(description: "answers.json has \(row.value.shown)")
             }
             let words: [[UInt8]] = parts[1].items.map { if case .bulk(let bytes) = $0 { bytes } else { Array($0.shown.utf8) } }
             return Answer(database: Int(database), words: words, reply: parts[2])
@@ -64,7 +65,7 @@ struct ReleasedFiles: Sendable, CustomTestStringConvertible {
         }
         try lines.joined(separator: "\n").write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
         let (ending, output) = try Program.run(["tar", "-xJf", "\(directory)/\(archive).tar.xz", "-C", cluster.directory], seconds: 60)
-        guard ending == .exited(0) else { throw ChildProcess.Failure(description: "tar: \(ending) \(output)") }
+        guard ending == .exited(0) else { throw HarnessFailure(description: "tar: \(ending) \(output)") }
     }
 }
 

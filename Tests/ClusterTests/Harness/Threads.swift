@@ -23,3 +23,6 @@ final class Worker: Sendable {
 func pause(milliseconds: UInt32) {
     usleep(milliseconds * 1_000)
 }
+
+/// The monotonic clock in nanoseconds. All threads share it.
+func monotonicNanoseconds() -> UInt64 { DispatchTime.now().uptimeNanoseconds }

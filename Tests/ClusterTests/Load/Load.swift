@@ -1,3 +1,4 @@
+import Processes
 import Linearizability
 import Randomness
 import RESP

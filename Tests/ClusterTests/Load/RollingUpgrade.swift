@@ -1,3 +1,4 @@
+import Processes
 import RESP
 import Testing
 
@@ -147,11 +148,11 @@ struct RollingUpgrade {
 
     private func expectProgress(_ when: String) throws {
         guard load.waitForProgress(100, seconds: 60), collections.waitForProgress(20, seconds: 60) else {
-            throw ChildProcess.Failure(description: "no progress \(when)")
+            throw HarnessFailure(description: "no progress \(when)")
         }
     }
 
     private func wait(_ failure: String, until condition: () -> Bool) throws {
-        guard Deadline(120).wait(until: condition) else { throw ChildProcess.Failure(description: failure) }
+        guard Deadline(120).wait(until: condition) else { throw HarnessFailure(description: failure) }
     }
 }

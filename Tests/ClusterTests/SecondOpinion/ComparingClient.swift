@@ -1,3 +1,4 @@
+import Processes
 import Randomness
 import RESP
 
@@ -122,7 +123,7 @@ final class ComparingClient {
         func isAboutToExpire(_ reply: RESPValue) -> Bool { if case .integer(0...1_000) = reply { true } else { false } }
         let deadline = Deadline(60)
         while try isAboutToExpire(askDecree(["PTTL", key])) || isAboutToExpire(redis.ask(["PTTL", key])) {
-            guard !deadline.isPast else { throw ChildProcess.Failure(description: "\(key) does not expire") }
+            guard !deadline.isPast else { throw HarnessFailure(description: "\(key) does not expire") }
             pause(milliseconds: 5)
         }
     }
@@ -132,7 +133,7 @@ final class ComparingClient {
         repeat {
             let reply = try ask(["SCAN", cursor, "MATCH", "?:\(number).*", "COUNT", "500"])
             guard reply.items.count == 2, let next = reply.items[0].text else {
-                throw ChildProcess.Failure(description: "SCAN answers \(reply.shown)")
+                throw HarnessFailure(description: "SCAN answers \(reply.shown)")
             }
             found.formUnion(reply.items[1].items.compactMap(\.text).filter { key in prefixes.contains { key.hasPrefix($0) } })
             cursor = next
@@ -157,13 +158,13 @@ final class ComparingClient {
             if reply == nil { decree = nil }
             pause(milliseconds: 20)
         }
-        throw ChildProcess.Failure(description: "no node answers \(words)")
+        throw HarnessFailure(description: "no node answers \(words)")
     }
 
     private func connect() throws {
         let deadline = Deadline(60)
         while decree == nil {
-            guard !deadline.isPast else { throw ChildProcess.Failure(description: "no node takes a connection") }
+            guard !deadline.isPast else { throw HarnessFailure(description: "no node takes a connection") }
             connectionCount += 1
             decree = try? ClientConnection(nodes[(number + connectionCount) % nodes.count], seconds: Self.answerSeconds)
             if (try? decree?.ask(["SELECT", "\(database)"])) == .ok { return }

@@ -1,3 +1,4 @@
+import Processes
 import Foundation
 import RESP
 
@@ -10,7 +11,7 @@ struct RedisServer: Sendable {
     static let program: String? = Program.path(of: "redis-server") ?? Program.path(of: "redis-check-rdb")
 
     init(in directory: String) throws {
-        guard let program = Self.program else { throw ChildProcess.Failure(description: "no Redis is installed: run make dependencies") }
+        guard let program = Self.program else { throw HarnessFailure(description: "no Redis is installed: run make dependencies") }
         // The program's name decides what it does.
         let link = directory + "/redis-server"
         try FileManager.default.createSymbolicLink(atPath: link, withDestinationPath: program)
@@ -19,7 +20,7 @@ struct RedisServer: Sendable {
         let process = try ChildProcess([link] + options, standardError: directory + "/redis.log")
         guard Deadline(30).wait(until: { (try? RESPClient.ask(address, ["PING"])) == .simple("PONG") }) else {
             process.killAndWait()
-            throw ChildProcess.Failure(description: "\(program) does not answer: see \(directory)/redis.log")
+            throw HarnessFailure(description: "\(program) does not answer: see \(directory)/redis.log")
         }
         self.address = address
         self.process = process

@@ -1,3 +1,4 @@
+import Processes
 import Randomness
 import RESP
 import Synchronization

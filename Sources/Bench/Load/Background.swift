@@ -1,0 +1,68 @@
+import Foundation
+import Synchronization
+
+/// Lets another thread stop a load and read its progress.
+package final class LoadControl: Sendable {
+    private let stopping: Atomic<Bool> = Atomic(false)
+    private let completed: Atomic<Int> = Atomic(0)
+
+    package init() {}
+
+    package func stop() { stopping.store(true, ordering: .relaxed) }
+    var isStopping: Bool { stopping.load(ordering: .relaxed) }
+
+    /// The number of operations that have succeeded so far.
+    package var completedCount: Int { completed.load(ordering: .relaxed) }
+    func note(completed count: Int) { completed.store(count, ordering: .relaxed) }
+
+    /// Runs `body`, and returns the operations per second meanwhile.
+    func rate(during body: () throws -> Void) rethrows -> Double {
+        let count = completedCount
+        let seconds = try Clock.time(body)
+        return Double(completedCount - count) / seconds
+    }
+}
+
+/// Runs a load or a relay on another thread.
+package final class Background<Value: Sendable>: Sendable {
+    package let control: LoadControl = LoadControl()
+    private let outcome: Mutex<Result<Value, any Error>> = Mutex(.failure(BenchFailure("a thread ended without a result")))
+    private let running: DispatchGroup = DispatchGroup()
+
+    package init(_ work: @escaping @Sendable (LoadControl) throws -> Value) {
+        running.enter()
+        Thread.detachNewThread { [self] in
+            let result = Result { try work(control) }
+            outcome.withLock { $0 = result }
+            running.leave()
+        }
+    }
+
+    /// Waits until the work ends by itself.
+    func result() throws -> Value {
+        running.wait()
+        return try outcome.withLock { $0 }.get()
+    }
+
+    package func stop() throws -> Value {
+        control.stop()
+        return try result()
+    }
+}
+
+extension LoadSettings {
+    @discardableResult
+    package func run() throws(BenchFailure) -> LoadOutcome { try LoadLoop(self).run() }
+
+    func start() -> Background<LoadOutcome> { Background { try LoadLoop(self, control: $0).run() } }
+
+    /// Keeps the load running until `body` returns.
+    package func run(during body: (LoadControl) throws -> Void) throws -> LoadOutcome {
+        var endless = try validated()
+        (endless.warmUp, endless.seconds) = (0, 86_400)
+        let load = endless.start()
+        defer { load.control.stop() }
+        try body(load.control)
+        return try load.stop()
+    }
+}

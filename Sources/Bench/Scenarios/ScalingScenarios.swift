@@ -1,0 +1,123 @@
+import Foundation
+import Processes
+
+/// Scenarios with more clients, keys, shards, event loops or nodes.
+struct ScalingScenarios {
+    let options: ClusterBenchmark
+    let testbed: Testbed
+    let driver: DecreeDriver
+
+    /// The key prefixes of `count` shards. The first two take the writes of `waitUntilWritable`.
+    private func prefixes(_ count: Int) -> [KeySpace.Prefix] {
+        (0..<count).map { KeySpace.Prefix($0 < 2 ? ["a", "b"][$0] : "c\(10_000 + $0)") }
+    }
+
+    private func driver(shards count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
+        var driver = driver
+        if count > 1 { driver.shards = prefixes(count).enumerated().map { "keys: \"\($1.text)*\", \(fields($0))" } }
+        return driver
+    }
+
+    private func filledLoad(_ cluster: Cluster, keys: Int, shards: Int, valueSize: Int = 256) throws -> LoadSettings {
+        var load = cluster.driver.load(try KeySpace(count: keys, prefixes: prefixes(shards)), at: 0)
+        (load.valueSize, load.seconds, load.timeout) = (valueSize, options.seconds, 60)
+        try load.filling().run()
+        return load
+    }
+
+    func writes(keys: Int, clients: Int = 64, valueSize: Int = 256, shards: Int = 1) throws -> Rows {
+        let cluster = try testbed.start(driver(shards: shards) { _ in "leader: dc1" })
+        var load = try filledLoad(cluster, keys: keys, shards: shards, valueSize: valueSize)
+        load.clients = clients
+        return [(driver.name, try cluster.measure(load.run))]
+    }
+
+    /// Compares a node with one event loop and with `count` of them. It has a shard for each of those.
+    func eventLoops(_ count: Int) throws -> Rows {
+        var (rows, withOneLoop): (Rows, [Mix: Double]) = ([], [:])
+        for loops in [1, count] {
+            var driver = driver(shards: count) { _ in "leader: dc1" }
+            (driver.nodeCount, driver.options) = (1, ["--event-loops", "\(loops)"])
+            let cluster = try testbed.start(driver)
+            var load = try filledLoad(cluster, keys: min(options.keys, 10_000), shards: count)
+            for mix in [Mix.set, .get] {
+                (load.mix, load.clients) = (mix, 256)
+                func loopTimes() -> [Double] { cluster.processes.values.flatMap { Usage.eventLoops(of: $0.identifier) } }
+                let (cpu, before) = (cluster.usage.cpu, loopTimes())
+                let outcome = try load.run()
+                let (rate, times) = (Double(outcome.completed) * 1e6 / max(1, cluster.usage.cpu - cpu), zip(loopTimes(), before).map(-))
+                if loops == 1 { withOneLoop[mix] = rate }
+                let figures = [
+                    Figure("throughput", outcome.result.perSecond, .perSecond), Figure("in a second of CPU", rate, .perSecond),
+                    Figure("share of one loop's", rate / (withOneLoop[mix] ?? rate), .ratio, allowed: 0.9...Double.infinity),
+                    Figure("least busy loop / busiest", (times.min() ?? 0) / max(1, times.max() ?? 0), .ratio, allowed: 0.8...1),
+                ]
+                rows.append(("\(mix), \(loops == 1 ? "one loop" : "all loops")", Measurement(figures, errors: outcome.result.errors)))
+            }
+        }
+        return rows
+    }
+
+    /// Each node leads a third of the shards. Only ten of them get writes.
+    func idle(shards count: Int) throws -> Rows {
+        let driver = driver(shards: count) { "leader: dc\($0 % 3 + 1)" }
+        let (cluster, all) = (try Cluster(driver, in: testbed.directory), (1...count).map { "shard\($0)" })
+        // The logs tell the elections, because polling the status of so many shards would keep the nodes busy.
+        func elections() -> [[String]] {
+            cluster.nodes.map { node in
+                text(ofFile: cluster.log(node)).components(separatedBy: ": leads with ").dropLast().map {
+                    String($0.suffix(12).split(separator: " ").last ?? "")
+                }
+            }
+        }
+        func timeUntilLed(_ name: String, _ shards: [String], after event: () throws -> Void) throws -> Figure {
+            let (earlier, start) = (elections(), Clock.now())
+            try event()
+            try cluster.wait("leaders") {
+                Clock.sleep(0.02)
+                return Set(zip(elections(), earlier).flatMap { $0.dropFirst($1.count) }).isSuperset(of: shards)
+            }
+            return Figure(name, Clock.seconds(Clock.now() - start), .seconds)
+        }
+        var figures = [try timeUntilLed("first start", all, after: cluster.startAll)]
+        Clock.sleep(min(20, options.rest))
+        let (cpu, elected) = (cluster.usage.cpu, elections().joined().count)
+        Clock.sleep(options.rest)
+        let usage = cluster.usage
+        figures += [
+            Figure("idle node, % of a core", (usage.cpu - cpu) / 3 / options.rest / 1e4, .ratio), Figure("threads", usage.threads, .ratio),
+            Figure("memory", usage.memory, .bytes), Figure("elections", elections().joined().count - elected),
+            Figure("ten shards", try filledLoad(cluster, keys: options.keys, shards: 10).run().result.perSecond, .perSecond),
+        ]
+        // The shards become idle again.
+        Clock.sleep(min(12, options.rest))
+        let led = driver.status(0)?.shards.filter { $0.role == "leader" }.map(\.name) ?? []
+        figures.append(try timeUntilLed("one node killed", led) { cluster.kill([0]) })
+        cluster.kill(cluster.nodes)
+        return [(driver.name, Measurement(figures + [try timeUntilLed("all restarted", all, after: cluster.startAll)]))]
+    }
+
+    /// Times writes to every shard after the first start, and after the loss of a datacenter.
+    func datacenterLoss(nodes count: Int) throws -> Rows {
+        let shards = min(200, 10 * count, max(2, options.keys / 5))
+        var driver = driver(shards: shards) { _ in "replicas: 3" }
+        driver.nodeCount = count
+        let cluster = try Cluster(driver, in: testbed.directory)
+        // Keys of different sizes are different keys.
+        let loads = try [16, 17].map { driver.load(try KeySpace(count: 5 * shards, size: $0, prefixes: prefixes(shards)), at: 1) }
+        func time(_ load: LoadSettings, after event: () throws -> Void) throws -> Double {
+            let (start, fill) = (Clock.now(), load.filling())
+            try event()
+            _ = try fill.run { control in try cluster.wait("a write to each shard") { control.completedCount >= fill.keys.count } }
+            let seconds = Clock.seconds(Clock.now() - start)
+            try cluster.wait("the map") { driver.ask("MAP", of: 2) != nil }
+            return seconds
+        }
+        let figures = [
+            Figure("all shards written after the start", try time(loads[0], after: cluster.startAll), .seconds),
+            Figure("after the loss", try time(loads[1]) { cluster.kill(stride(from: 0, to: count, by: 3)) }, .seconds),
+            Figure("memory", cluster.usage.peakMemory, .bytes), try Figure(missingOf: loads),
+        ]
+        return [(driver.name, Measurement(figures))]
+    }
+}

@@ -1,0 +1,211 @@
+import Foundation
+import Processes
+import Randomness
+
+/// Scenarios that watch the nodes' files.
+struct StorageScenarios {
+    let options: ClusterBenchmark
+    let testbed: Testbed
+    let driver: DecreeDriver
+
+    /// The bytes of each kind of file, on the node that has the most of it.
+    private func files(_ cluster: Cluster) -> [Figure] {
+        var sizes = [[Double]](repeating: cluster.nodes.map { _ in 0 }, count: 5)
+        for node in cluster.processes.keys {
+            for case let path as String in FileManager.default.enumerator(atPath: cluster.data(node))?.allObjects ?? [] {
+                var file = stat()
+                guard path.contains(".sqlite"), !path.hasSuffix("-shm"), stat("\(cluster.data(node))/\(path)", &file) == 0 else { continue }
+                let kind = path.contains("/snapshots/") ? 4 : (path.contains("/ledger") ? 0 : 2) + (path.hasSuffix("-wal") ? 1 : 0)
+                sizes[kind][node] += Double(file.st_size)
+            }
+        }
+        return zip(["ledgers", "ledger WAL", "tables", "table WAL", "snapshots"], sizes).map { Figure($0, $1.max() ?? 0, .bytes) }
+    }
+
+    /// Runs a full load until `isOver` accepts its number of writes. Returns the largest files meanwhile, and the latency of one more
+    /// client that has no pipeline.
+    private func phase(_ cluster: Cluster, until isOver: (Int) -> Bool) throws -> Measurement {
+        var (load, largest) = (driver.load(try KeySpace(count: options.keys), at: 0), files(cluster))
+        var probe = load
+        (load.clients, load.pipeline, probe.clients) = (2, 128, 1)
+        let written = cluster.usage.written
+        var full: LoadOutcome?
+        let probed = try probe.run { _ in
+            full = try load.run { control in
+                try cluster.wait("the writes", seconds: 86_400) {
+                    Clock.sleep(0.25)
+                    largest = zip(largest, files(cluster)).map { $0.value > $1.value ? $0 : $1 }
+                    return isOver(control.completedCount)
+                }
+            }
+        }
+        let costs = [
+            Figure("throughput", full?.result.perSecond ?? 0, .perSecond), Figure("memory", cluster.usage.peakMemory, .bytes),
+            Figure("written per operation", (cluster.usage.written - written) / Double(max(1, full?.completed ?? 0)), .bytes),
+        ]
+        return Measurement(largest + costs + probed.result.latencyFigures, errors: full?.result.errors ?? [:])
+    }
+
+    private func phase(_ cluster: Cluster, seconds: Double) throws -> Measurement {
+        let end = Deadline(seconds)
+        return try phase(cluster) { _ in end.isPast }
+    }
+
+    func overwrites(_ count: Int) throws -> Rows {
+        let (cluster, start) = (try testbed.start(driver), Clock.now())
+        var rows: Rows = try ["first", "second", "last"].map { ("\($0) third", try phase(cluster) { $0 >= count / 3 }) }
+        let totals = rows.map { $0.row.figures.prefix(5).map(\.value).reduce(0, +) }
+        // Files that have not had half a minute to reach their size may still grow.
+        let allowed = Clock.now() - start > 30 * Clock.second ? 0...1.25 : nil
+        rows[2].row.figures.append(Figure("growth", totals[2] / totals[1], .ratio, allowed: allowed))
+        Clock.sleep(options.rest)
+        return rows + [("at rest", Measurement(files(cluster)))]
+    }
+
+    func readers(seconds: Double) throws -> Rows {
+        guard let sqlite = Program.path(of: "sqlite3") else { throw BenchFailure("the sqlite3 shell is not installed") }
+        return try [("follower", 2), ("leader", 0)].flatMap { role, node in
+            try ["table", "ledger"].flatMap { kind -> Rows in
+                let cluster = try testbed.start(driver)
+                let (before, folder) = (try phase(cluster, seconds: options.seconds), cluster.data(node) + "/shard1/")
+                let file = try FileManager.default.contentsOfDirectory(atPath: folder).first {
+                    $0.hasPrefix(kind) && $0.hasSuffix(".sqlite")
+                }
+                let (shell, input) = (Process(), Pipe())
+                (shell.executableURL, shell.standardInput, shell.standardOutput) = (
+                    URL(fileURLWithPath: sqlite), input, FileHandle.nullDevice
+                )
+                shell.arguments = ["-bail", "-readonly", folder + (file ?? kind)]
+                try input.fileHandleForWriting.write(contentsOf: Data(".timeout 5000\nBEGIN; SELECT count(*) FROM sqlite_master;\n".utf8))
+                try shell.run()
+                var during = try phase(cluster, seconds: seconds)
+                try input.fileHandleForWriting.close()
+                shell.waitUntilExit()
+                guard shell.terminationStatus == 0 else { throw BenchFailure("the sqlite3 shell can't read the \(role)'s \(kind)") }
+                let isNamed = text(ofFile: cluster.log(node)).contains("process \(shell.processIdentifier) ")
+                during.figures.append(Figure("named in the log", isNamed ? 1 : 0))
+                return [("\(role)'s \(kind): before", before), ("\(role)'s \(kind): during", during)]
+                    + [("\(role)'s \(kind): after", try phase(cluster, seconds: options.seconds))]
+            }
+        }
+    }
+
+    /// Four prefixes, so that the shard can be split into equal parts.
+    private func keys(_ count: Int, size: Int) throws -> KeySpace {
+        try KeySpace(count: count, size: size, prefixes: KeySpace.prefixes("aa,ab,ac,ad"))
+    }
+
+    private func fill(megabytes: Int) throws -> LoadSettings {
+        var load = driver.load(try keys(megabytes * 250, size: 16), at: 1)
+        load.valueSize = 4000
+        try load.filling().run()
+        return load
+    }
+
+    /// Runs a checked open loop during `body`. Each `phase` has its own keys.
+    private func checkedLoad(phase: Int, during body: () throws -> Void) throws -> LoadOutcome {
+        var load = driver.load(try keys(1000, size: 20 + phase))
+        (load.isChecked, load.rate, load.timeout) = (true, options.rate, 15)
+        return try load.run { _ in try body() }
+    }
+
+    func backup(megabytes: Int) throws -> Rows {
+        let cluster = try testbed.start(driver)
+        let (data, out) = (try fill(megabytes: megabytes), cluster.directory + "/backup")
+        var memory = 0.0
+        let result = try checkedLoad(phase: 0) {
+            try cluster.run(["backup", "--endpoint", "\(driver.endpoints[2])", "--out", out]) { command in
+                try cluster.wait("the backup", seconds: 7200) {
+                    memory = max(memory, Usage([command.identifier]).peakMemory)
+                    return command.poll() != nil
+                }
+            }
+        }.result
+        let bytes = Double(try FileManager.default.attributesOfItem(atPath: out + "/shard1.sqlite")[.size] as? UInt64 ?? 0)
+        let figures = [
+            Figure("backup", bytes, .bytes), Figure("a second", bytes / result.seconds, .bytes),
+            Figure("memory of the command", memory, .bytes),
+            Figure("of a node", cluster.usage.peakMemory, .bytes),
+        ]
+        cluster.kill(cluster.nodes)
+        for node in cluster.nodes {
+            try cluster.wipe(node)
+            try cluster.run(["restore", "--from", out] + driver.arguments(node, cluster.directory))
+        }
+        try cluster.startAll()
+        try cluster.waitUntilWritable()
+        return [(driver.name, Measurement(figures + result.latencyFigures + [try Figure(missingOf: [data])], errors: result.errors))]
+    }
+
+    /// Splits a shard in two, or else grows the cluster.
+    func change(megabytes: Int, grows: Bool) throws -> Rows {
+        var next = DecreeDriver(program: driver.program, port: driver.port)
+        let cluster = try testbed.start(next)
+        let data = try fill(megabytes: megabytes)
+        func sizes() -> [Figure] { files(cluster) + [Figure("memory", cluster.usage.memory, .bytes)] }
+        let phases = try (0..<3).map { phase in
+            let outcome = try checkedLoad(phase: phase) {
+                guard phase == 1 else { return Clock.sleep(options.seconds) }
+                if grows { return try grow(cluster, next) }
+                next.shards = [#"keys: "a..ac", leader: dc1"#, next.shards[1], #"keys: "ac..b", from: shard1"#]
+                try apply(next, to: cluster, kills: 0)
+            }
+            return (outcome: outcome, sizes: sizes())
+        }
+        let rows: Rows = try zip(["before", "during", "after"], phases).map { name, phase in
+            let (result, verdict) = (phase.outcome.result, try phase.outcome.verify(through: [driver.endpoints[2]]))
+            let figures = [Figure("takes", result.seconds, .seconds)] + result.latencyFigures + phase.sizes + verdict.figures
+            return (name, Measurement(figures, errors: result.errors))
+        }
+        // The logs drop the moved rows once the tables are durable. Only later writes overwrite them.
+        for count in [4 * options.keys, options.keys / 2 + 1] {
+            try driver.load(keys(count, size: 24), at: 1).filling(valueSize: 1).run()
+            Clock.sleep(options.rest)
+        }
+        return rows + [("after small writes", Measurement(sizes() + [try Figure(missingOf: [data])]))]
+    }
+
+    private func grow(_ cluster: Cluster, _ first: DecreeDriver) throws {
+        var next = first
+        next.nodeCount = 6
+        next.shards = [
+            #"keys: "a..ab", nodes: [dc2, dc3, dc4], leader: dc3"#, #"keys: "b*", nodes: [dc2, dc4, dc6], leader: dc2"#,
+            #"keys: "ab..ac", from: shard1, nodes: [dc4, dc5, dc6], leader: dc4"#,
+            #"keys: "ac..ad", from: shard1, nodes: [dc3, dc4, dc5], leader: dc5"#,
+            #"keys: "ad..b", from: shard1, nodes: [dc2, dc4, dc6], leader: dc6"#,
+        ]
+        try apply(next, to: cluster, kills: options.kills)
+        next.removedNodes = [0]
+        try apply(next, to: cluster, kills: min(1, options.kills))
+        cluster.stop(0)
+    }
+
+    /// Runs `decree apply` until it succeeds, and starts the new nodes. Kills each of the first runs together with a node.
+    private func apply(_ next: DecreeDriver, to cluster: Cluster, kills: Int) throws {
+        let (file, joining) = (cluster.directory + "/next.yaml", cluster.nodes.count..<next.nodeCount)
+        try next.writeClusterFile(for: 0, to: file)
+        cluster.driver = next
+        var random = SplitMix64(seed: 1)
+        for attempt in 0... {
+            do {
+                return try cluster.run(["apply", "--config", file, "--wait", "120"]) { command in
+                    for node in joining where cluster.processes[node] == nil {
+                        try cluster.wait("the new map") { next.ask("CONFIG", of: 1)?.range(of: Data("dc\(node + 1):".utf8)) != nil }
+                        try cluster.start(node)
+                        try cluster.wait("a new node") { next.status(node) != nil }
+                    }
+                    guard attempt < kills, command.wait(seconds: 1 + 3 * random.fraction()) == nil else { return }
+                    // New nodes join through the second one, so it stays up.
+                    let victim = cluster.nodes.filter { $0 != 1 && !next.removedNodes.contains($0) }.randomElement(using: &random) ?? 0
+                    command.killAndWait()
+                    cluster.kill([victim])
+                    try cluster.start(victim)
+                    try cluster.wait("a killed node") { next.status(victim) != nil }
+                }
+            } catch {
+                // The command also fails while the map elects a leader.
+                guard attempt < kills + 9 else { throw error }
+            }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+import Foundation
+import Processes
+
+/// What a benchmark needs to start servers on this machine.
+package struct Testbed {
+    /// The `decree` executable.
+    let program: String
+    let directory: String
+    /// Reports progress.
+    let say: (String) -> Void
+
+    package init(program: String, directory: String, say: @escaping (String) -> Void) {
+        self.program = program
+        self.directory = directory
+        self.say = say
+    }
+
+    /// Runs a benchmark in a new folder of the directory. Removes the folder afterwards, even if the program is interrupted.
+    package func run(_ benchmark: (Testbed) throws -> FindingReport) throws -> FindingReport {
+        var template = Array("\(directory)/decree-bench-\(String(repeating: "X", count: 6))".utf8CString)
+        guard mkdtemp(&template) != nil else { throw BenchFailure("can't make a folder in \(directory): \(Socket.lastError)") }
+        let path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        let interruptions = WatchedSignals([SIGINT, SIGTERM]) { number in
+            Self.remove(path)
+            signal(number, SIG_DFL)
+            kill(getpid(), number)
+        }
+        defer {
+            Self.remove(path)
+            interruptions.release()
+        }
+        return try benchmark(Testbed(program: program, directory: path, say: say))
+    }
+
+    /// Retries, because servers that are still running may create more files.
+    private static func remove(_ path: String) {
+        for _ in 0..<100 where FileManager.default.fileExists(atPath: path) { try? FileManager.default.removeItem(atPath: path) }
+    }
+
+    /// Returns a new cluster that accepts writes.
+    func start(_ driver: any SystemDriver) throws -> Cluster {
+        let cluster = try Cluster(driver, in: directory)
+        try cluster.startAll()
+        try cluster.waitUntilWritable()
+        return cluster
+    }
+
+    static func subtitle(rounds: Int) -> String {
+        "\(ProcessInfo.processInfo.activeProcessorCount) processors, all servers and clients on one machine, every write synced before it is "
+            + "answered; \(rounds == 1 ? "one round" : "medians of \(rounds) rounds")."
+    }
+}

@@ -1,0 +1,82 @@
+import ArgumentParser
+import Bench
+import ClusterFile
+import Foundation
+import Operator
+
+struct BenchCompare: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "compare",
+        abstract: "Decree, etcd and Redis side by side: throughput, latency, and what the servers take for each operation.",
+        discussion: "Starts each system's servers on this machine (etcd and redis-server where they are installed), with full durability.")
+
+    @OptionGroup var benchmark: Comparison
+    @OptionGroup var testbed: TestbedOptions
+
+    func run() throws { try testbed.run(benchmark.run) }
+}
+
+struct BenchRecovery: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "recovery",
+        abstract: "Kill servers under load, and measure what clients see: Decree, etcd and Redis side by side.",
+        discussion: """
+            Starts each system's servers on this machine (etcd and redis-server where they are installed), with full durability. Scenarios: \
+            all (everything killed), leader (killed), follower (away for a while), wiped (has lost its disk), kills (random ones; \
+            counts acknowledged writes that are lost, key by key), rolling (restart of one node after the other).
+            """)
+
+    @OptionGroup var benchmark: Recovery
+    @OptionGroup var testbed: TestbedOptions
+
+    func run() throws { try testbed.run(benchmark.run) }
+}
+
+struct BenchWan: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "wan",
+        abstract: "Three datacenters far apart, on this machine: latencies of clients in each against what geometry allows.",
+        discussion: "A relay between the nodes delays datagrams and connections. It reports its own lateness.")
+
+    @OptionGroup var benchmark: Wan
+    @OptionGroup var testbed: TestbedOptions
+
+    func run() throws { try testbed.run(benchmark.run) }
+}
+
+struct BenchCluster: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "cluster",
+        abstract: "Decree alone: how it scales, what it stores, and what backups, splits and new nodes cost.",
+        discussion:
+            "Starts a new cluster on this machine for each size of each scenario. Fails if a key is lost or a figure is out of bounds.")
+
+    @OptionGroup var benchmark: ClusterBenchmark
+    @OptionGroup var testbed: TestbedOptions
+
+    func run() throws {
+        let failures = try testbed.run(benchmark.run).failures
+        guard failures.isEmpty else { throw ExitFailure.unavailable("out of bounds: " + failures.joined(separator: "; ")) }
+    }
+}
+
+/// The options of all benchmarks that start their own servers.
+struct TestbedOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Where a folder for data is made meanwhile: on the disk that is to be measured.", valueName: "dir"))
+    var directory: String = "."
+
+    @OptionGroup var output: ReportOptions
+
+    @discardableResult
+    func run(_ benchmark: (Testbed) throws -> FindingReport) throws -> FindingReport {
+        try failingClearly {
+            try output.check()
+            // Decree's servers run as processes of this same program.
+            let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
+            let report = try Testbed(program: program, directory: URL(fileURLWithPath: directory).path, say: printProgress).run(benchmark)
+            StandardOutput.write(lines: report.text)
+            try output.write(json: report.json, html: report.html)
+            return report
+        }
+    }
+}

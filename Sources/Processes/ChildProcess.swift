@@ -1,0 +1,54 @@
+import Foundation
+import Synchronization
+
+/// A child process whose output goes to files. `poll` and `wait` reap it, so that no zombie remains.
+package final class ChildProcess: Sendable {
+    package enum Ending: Hashable, Sendable {
+        case exited(Int32)
+        case signaled(Int32)
+    }
+
+    package let identifier: Int32
+    private let ending: Mutex<Ending?> = Mutex(nil)
+
+    /// Appends the output to the files. Without `standardOutput`, both streams go to `standardError`.
+    package init(_ arguments: [String], standardError: String, standardOutput: String? = nil) throws {
+        identifier = try Spawning.start(arguments, output: .file(standardOutput ?? standardError), errors: .file(standardError))
+    }
+
+    /// How the process ended; nil while it runs.
+    package func poll() -> Ending? {
+        ending.withLock { ending in
+            var status: Int32 = 0
+            guard ending == nil, waitpid(identifier, &status, WNOHANG) == identifier else { return ending }
+            ending = status & 0x7F == 0 ? .exited((status >> 8) & 0xFF) : .signaled(status & 0x7F)
+            return ending
+        }
+    }
+
+    /// Waits for the end of the process, for at most `seconds`.
+    package func wait(seconds: Double) -> Ending? { Deadline(seconds).wait(pollMilliseconds: 2) { poll() != nil } ? poll() : nil }
+
+    /// Sends a signal, unless the process has ended.
+    package func signal(_ number: Int32) {
+        ending.withLock { ending in
+            if ending == nil { kill(identifier, number) }
+        }
+    }
+
+    /// Ends the process with `kill -9`, and waits until it is gone.
+    @discardableResult
+    package func killAndWait() -> Ending? {
+        signal(SIGKILL)
+        return wait(seconds: 30)
+    }
+}
+
+/// Other programs, which may not be installed.
+package enum Program {
+    package static func path(of name: String) -> String? {
+        let folders: [String] = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").components(separatedBy: ":")
+        let paths: [String] = name.contains("/") ? [name] : (folders + ["/usr/sbin", "/sbin"]).map { $0 + "/" + name }
+        return paths.first { FileManager.default.isExecutableFile(atPath: $0) }
+    }
+}

@@ -1,0 +1,117 @@
+import Processes
+import ArgumentParser
+import Bench
+import Foundation
+import Testing
+
+extension ClusterTests {
+    @Test(.timeLimit(.minutes(4))) func theRecoveryBenchmarkFindsNoLostWrite() throws {
+        let options = "--systems decree --scenarios all kills wiped --sizes 1000 --keys 1000 --clients 8 --away 0.5 --kill-seconds 4"
+        let findings = try measure(Recovery.parse(words(options)).run).findings
+        #expect(findings.map(\.scenario) == ["all", "kills", "wiped"])
+        for figure in findings.flatMap(\.figures) where figure.name == "lost writes" || figure.name == "wrong values" {
+            #expect(figure.value == 0, "\(figure.name)")
+        }
+        for figure in findings.flatMap(\.figures) where ["current after", "first write", "one node", "received"].contains(figure.name) {
+            #expect(figure.value > 0, "\(figure.name)")
+        }
+    }
+
+    @Test(
+        .timeLimit(.minutes(5)),
+        arguments: [
+            ("clients values shards keys", 2, "p99"), ("loops", 2, "in a second of CPU"), ("idle", 10, "all restarted"),
+            ("overwrites", 900, "ledgers"), ("reader", 1, "tables"), ("backup", 1, "backup"), ("split", 1, "p99"), ("grow", 1, "p99"),
+            ("datacenter", 4, "after the loss"),
+        ].filter { $0.0 != "reader" || Program.path(of: "sqlite3") != nil })
+    func eachScenarioOfTheClusterBenchmarkMeasuresAndLosesNothing(scenarios: String, size: Int, figure: String) throws {
+        let options = "--scenarios \(scenarios) --sizes \(size) --seconds 0.3 --rest 0.1 --keys 40 --rate 20 --kills 1"
+        let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings
+        for scenario in scenarios.split(separator: " ") {
+            let figures = findings.filter { $0.scenario == scenario }.flatMap(\.figures)
+            #expect(figures.contains { $0.name == figure && $0.value > 0 }, "\(scenario): \(figures)")
+            // The other bounds depend on the machine's speed.
+            #expect(figures.filter { $0.unit == .count && !$0.isAllowed }.isEmpty)
+        }
+    }
+
+    /// If programs were not found, the tests that need them would be skipped without notice.
+    @Test func installedProgramsAreFound() {
+        #expect(Program.path(of: "sh")?.hasSuffix("/bin/sh") == true)
+        #expect(Program.path(of: "/bin/sh") == "/bin/sh")
+        #expect(Program.path(of: "no such program") == nil)
+    }
+
+    @Test(.timeLimit(.minutes(2))) func aComparisonHasARowForEachLoad() throws {
+        let findings = try measure(Comparison.parse(words("--systems decree --clients 2 --seconds 0.3 --keys 100")).run).findings
+        #expect(findings.map(\.scenario) == ["set", "get"])
+        #expect(findings.allSatisfy { $0.figures.contains { $0.name == "memory" && $0.value > 0 } })
+    }
+
+    @Test(.timeLimit(.minutes(2))) func noWriteIsFasterThanTheDistancesAllow() throws {
+        let writes = try measure(Wan.parse(words("--rtt 4 6 8 --seconds 1")).run).findings.filter { $0.scenario == "write" }
+        let medians: [Double] = writes.flatMap(\.figures).filter { $0.name == "p50" }.map(\.value)
+        // Whichever node leads, a write needs the shortest round trip. A load without a success has a median of 0.
+        let measured: [Double] = medians.filter { $0 > 0 }
+        #expect(medians.count == 6)
+        #expect((measured.min() ?? 0) >= 4000)
+    }
+
+    @Test(.timeLimit(.minutes(2))) func aBenchmarkMeasuresNoOtherClusterInTheServersPlace() async throws {
+        try await withCluster { cluster in
+            let node = cluster.nodes[0]
+            try cluster.start(node)
+            cluster.expect(Deadline(30).wait { cluster.status(node) != nil }, "it does not answer:\n\(cluster.lastLines(node))")
+            let complaint = failure(of: DecreeExecutable.path, port: Int(node.client.port))
+            cluster.expect(complaint?.contains("\(node.client), for Decree, is in use") ?? false, "it says \(complaint ?? "nothing")")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(2))) func aBenchmarkSaysThatAServerHasEnded() throws {
+        let complaint = failure(of: "/bin/false", port: firstOfFreePorts(count: 23))
+        #expect(complaint?.contains("of Decree has ended") == true, "it says \(complaint ?? "nothing")")
+    }
+
+    @Test(.timeLimit(.minutes(2))) func aBenchmarkThatIsInterruptedLeavesNothing() throws {
+        let directory = NSTemporaryDirectory() + "decree-interrupted-\(UUID().uuidString)"
+        try FileManager.default.createDirectory(atPath: "\(directory)/data", withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        let benchmark = try ChildProcess(
+            [
+                DecreeExecutable.path, "bench", "recovery", "--systems", "decree", "--scenarios", "kills", "--kill-seconds", "60",
+                "--directory", "\(directory)/data", "--port", "\(firstOfFreePorts(count: 23))",
+            ], standardError: "\(directory)/log")
+        defer { benchmark.killAndWait() }
+        func files() -> [String] { FileManager.default.enumerator(atPath: "\(directory)/data")?.compactMap { $0 as? String } ?? [] }
+        #expect(Deadline(60).wait { files().contains { $0.hasSuffix("ledger.sqlite") } }, "no server has begun")
+        benchmark.signal(SIGINT)
+        #expect(benchmark.wait(seconds: 30) == .signaled(SIGINT))
+        #expect(files().isEmpty)
+    }
+
+    private func words(_ options: String) -> [String] {
+        options.split(separator: " ").map(String.init) + ["--port", "\(firstOfFreePorts(count: 40))"]
+    }
+
+    private func measure(_ benchmark: (Testbed) throws -> FindingReport, program: String = DecreeExecutable.path) throws -> FindingReport {
+        let directory = NSTemporaryDirectory() + "decree-bench-\(UUID().uuidString)"
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        return try benchmark(Testbed(program: program, directory: directory, say: { _ in }))
+    }
+
+    private func failure(of program: String, port: Int) -> String? {
+        do {
+            _ = try measure(Recovery.parse(["--systems", "decree", "--scenarios", "leader", "--port", "\(port)"]).run, program: program)
+            return nil
+        } catch {
+            return "\(error)"
+        }
+    }
+
+    /// The first of `count` consecutive free ports.
+    private func firstOfFreePorts(count: UInt16) -> Int {
+        var ports = FreePorts.pick(Int(count))
+        while ports[ports.count - 1] - ports[0] != count - 1 { ports = FreePorts.pick(Int(count)) }
+        return Int(ports[0])
+    }
+}
