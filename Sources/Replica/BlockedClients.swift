@@ -2,26 +2,21 @@ import KeyValue
 import Paxos
 
 /// Clients of all nodes that wait for an element of a list or a sorted set, or for an entry of a stream (`BLPOP` and its relatives). The leader keeps
-/// them in the order in which they came, and tells as many that it is their turn as there are elements. Each then sends the command that takes one.
+/// them in order of arrival, and wakes one client for each element. That client then sends the command that takes the element.
 ///
-/// Nothing is lost with the leader: the nodes ask its successor, and say again when their clients came.
+/// Nothing is lost with the leader: the nodes retry at its successor, with their clients' arrival times.
 final class BlockedClients {
-    private struct WaiterID: Hashable {
-        let node: NodeID
-        let token: UInt64
-    }
-
     private struct Waiter {
-        let id: WaiterID
+        let id: QueryID
         var command: CollectionCommand
         let until: Instant
-        /// Nothing was there for it, and nothing has changed since.
+        /// The last check found no element, and the keys have not changed since.
         var isChecked = false
 
         var arrival: Int64 { command.numbers.first ?? 0 }
         var isForMembers: Bool { command.numbers.count == 2 && command.items.isEmpty }
 
-        /// What has to be asked to know whether it is its turn. Many wait for the same key.
+        /// The queries that tell whether this client can be woken. Clients that wait for the same key share them.
         var questions: [CollectionCommand] {
             let rest = [0] + command.numbers.dropFirst()
             guard isForMembers else { return [CollectionCommand(.awaitTurn, command.keys, numbers: rest, items: command.items)] }
@@ -29,85 +24,89 @@ final class BlockedClients {
         }
     }
 
-    /// A client has been told that it is its turn, and the table does not have its command yet.
+    /// An element that is reserved for a woken client until the table applies its command.
     private struct Grant {
         let node: NodeID
         let arrival: Int64
         let until: Instant
     }
 
-    /// Who does not take its turn within this time has gone.
-    private static let grantTime = TimeSpan.milliseconds(1000)
+    /// A woken client that does not take its element within this time counts as disconnected.
+    private static let grantTimeout = TimeSpan.milliseconds(1000)
     private static let questionsMax = 256
 
-    private let timing: any TimingPort
-    private let leads: () -> Bool
+    /// Unowned, because the replica keeps the completions of `read`, which keep this object.
+    private unowned let replica: Replica
+    private let loopback: Loopback
     private let read: (Query, @escaping (Outcome?) -> Void) -> Void
-    /// Nil refuses: this node does not lead.
-    private let answer: (NodeID, UInt64, Outcome?) -> Void
 
     /// Ascending by arrival.
     private var waiters: [Waiter] = []
     private var waitedKeys: [[UInt8]: Int] = [:]
     private var grants: [[UInt8]: [Grant]] = [:]
-    private var isLooking = false
+    private var isChecking = false
 
-    init(
-        timing: any TimingPort, leads: @escaping () -> Bool, read: @escaping (Query, @escaping (Outcome?) -> Void) -> Void,
-        answer: @escaping (NodeID, UInt64, Outcome?) -> Void
-    ) {
-        self.timing = timing
-        self.leads = leads
+    init(_ replica: Replica, loopback: Loopback, read: @escaping (Query, @escaping (Outcome?) -> Void) -> Void) {
+        self.replica = replica
+        self.loopback = loopback
         self.read = read
-        self.answer = answer
     }
 
-    /// Whether the table has to report changes. An element that is spoken for counts until it is taken.
+    /// Whether the table has to report changes. A reserved element counts until it is taken.
     var isNeeded: Bool { !waiters.isEmpty || !grants.isEmpty }
 
     func take(_ token: UInt64, from node: NodeID, _ command: CollectionCommand) {
-        guard leads() else { return answer(node, token, nil) }
-        let id = WaiterID(node: node, token: token)
+        let id = QueryID(node: node, token: token)
+        guard replica.status.leads != nil else { return refuse(id) }
         remove { $0.id == id }
-        let waiter = Waiter(id: id, command: command, until: timing.now + ShardLimits.longPollTime)
-        // Who asks again has found nothing.
+        let waiter = Waiter(id: id, command: command, until: replica.timing.now + ShardLimits.longPollTime)
+        // A client that asks again has not got its element.
         for key in command.keys { grants[key]?.removeAll { $0.node == node && $0.arrival == waiter.arrival } }
         waiters.insert(waiter, at: waiters.firstIndex { $0.arrival > waiter.arrival } ?? waiters.count)
         for key in command.keys { waitedKeys[key, default: 0] += 1 }
-        look()
+        check()
     }
 
-    /// The client has waited long enough, or has gone. Somebody else can have its turn.
+    /// The client has timed out or disconnected. Another client can have its element.
     func leave(_ node: NodeID, _ arrival: Int64) {
-        let left = waiters.filter { $0.id.node == node && $0.arrival == arrival }
-        remove { $0.id.node == node && $0.arrival == arrival }
-        for waiter in left { answer(node, waiter.id.token, .integer(0)) }
+        dismiss { $0.id.node == node && $0.arrival == arrival }
         for (key, granted) in grants where granted.contains(where: { $0.node == node && $0.arrival == arrival }) {
             grants[key] = granted.filter { $0.node != node || $0.arrival != arrival }
-            lookAgain(at: [key])
+            recheck(at: [key])
         }
     }
 
-    private func lookAgain(at keys: Set<[UInt8]>) {
+    private func recheck(at keys: Set<[UInt8]>) {
         for index in waiters.indices where waiters[index].command.keys.contains(where: keys.contains) { waiters[index].isChecked = false }
-        look()
+        check()
     }
 
-    private func remove(where isMeant: (Waiter) -> Bool) {
-        for waiter in waiters where isMeant(waiter) {
+    private func remove(where isRemoved: (Waiter) -> Bool) {
+        for waiter in waiters where isRemoved(waiter) {
             for key in waiter.command.keys { waitedKeys[key] = waitedKeys[key].flatMap { $0 > 1 ? $0 - 1 : nil } }
         }
-        waiters.removeAll(where: isMeant)
+        waiters.removeAll(where: isRemoved)
     }
+
+    /// Answers these clients' nodes that there is no element. The nodes ask again for clients that still wait.
+    private func dismiss(where isDismissed: (Waiter) -> Bool) {
+        let dismissed = waiters.filter(isDismissed)
+        remove(where: isDismissed)
+        for waiter in dismissed { answer(waiter.id, isWoken: false) }
+    }
+
+    private func answer(_ id: QueryID, isWoken: Bool) { loopback.send(.answer(token: id.token, .integer(isWoken ? 1 : 0)), to: id.node) }
+
+    private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeader), to: id.node) }
 
     // MARK: Events
 
-    /// To be called whenever this replica may have ceased to lead.
+    /// Call this whenever this replica may have lost the leadership.
     func followLeader() {
-        guard !waiters.isEmpty || !grants.isEmpty, !leads() else { return }
+        guard isNeeded, replica.status.leads == nil else { return }
         let refused = waiters
         (waiters, waitedKeys, grants) = ([], [:], [:])
-        for waiter in refused { answer(waiter.id.node, waiter.id.token, nil) }
+        for waiter in refused { refuse(waiter.id) }
     }
 
     private static let takingEvents: Set<String> = ["lpop", "rpop", "zpopmin", "zpopmax"]
@@ -117,7 +116,7 @@ final class BlockedClients {
         guard isNeeded else { return }
         guard let changes, !changes.isAnew else {
             for index in waiters.indices { waiters[index].isChecked = false }
-            return look()
+            return check()
         }
         var keys: Set<[UInt8]> = []
         for change in changes.changes {
@@ -129,7 +128,7 @@ final class BlockedClients {
             }
             if waitedKeys[change.key] != nil { keys.insert(change.key) }
         }
-        if !keys.isEmpty { lookAgain(at: keys) }
+        if !keys.isEmpty { recheck(at: keys) }
     }
 
     var deadline: Instant {
@@ -138,56 +137,50 @@ final class BlockedClients {
     }
 
     func tick() {
-        let now = timing.now
-        let overdue = waiters.filter { $0.until <= now }
-        if !overdue.isEmpty {
-            remove { $0.until <= now }
-            for waiter in overdue { answer(waiter.id.node, waiter.id.token, .integer(0)) }
-        }
+        let now = replica.timing.now
+        dismiss { $0.until <= now }
         for (key, granted) in grants where granted.contains(where: { $0.until <= now }) {
             grants[key] = granted.filter { $0.until > now }
-            lookAgain(at: [key])
+            recheck(at: [key])
         }
         grants = grants.filter { !$0.value.isEmpty }
     }
 
-    // MARK: Turns
+    // MARK: Waking
 
-    private func look() {
-        guard !isLooking else { return }
+    private func check() {
+        guard !isChecking else { return }
         var questions: [CollectionCommand] = []
         var asked: Set<CollectionCommand> = []
-        var seen: Set<WaiterID> = []
+        var seen: Set<QueryID> = []
         for index in waiters.indices where !waiters[index].isChecked && questions.count < Self.questionsMax {
             waiters[index].isChecked = true
             seen.insert(waiters[index].id)
             for question in waiters[index].questions where asked.insert(question).inserted { questions.append(question) }
         }
         guard !questions.isEmpty else { return }
-        isLooking = true
+        isChecking = true
         read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.collection($0)) }))) { [self] outcome in
-            isLooking = false
+            isChecking = false
             if outcome == .failed(.keysElsewhere) {
                 // Another shard has some of the keys. The nodes ask again, and find it.
-                let refused = waiters.filter { seen.contains($0.id) }
-                remove { seen.contains($0.id) }
-                for waiter in refused { answer(waiter.id.node, waiter.id.token, .integer(0)) }
-                return look()
+                dismiss { seen.contains($0.id) }
+                return check()
             }
             guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else { return }
             var available: [CollectionCommand: [Int64?]] = [:]
             for (question, outcome) in zip(questions, outcomes) {
                 if case .integers(let numbers) = outcome { available[question] = numbers }
             }
-            giveTurns(available, to: seen)
-            look()
+            wake(available, to: seen)
+            check()
         }
     }
 
-    /// Those who have waited longest come first.
-    private func giveTurns(_ available: [CollectionCommand: [Int64?]], to seen: Set<WaiterID>) {
-        var served: Set<WaiterID> = []
-        // Keys for which an earlier waiter needs another look. Later ones wait for that look, or they would overtake it.
+    /// Wakes the clients that have waited longest first.
+    private func wake(_ available: [CollectionCommand: [Int64?]], to seen: Set<QueryID>) {
+        var served: Set<QueryID> = []
+        // Keys for which an earlier waiter needs another check. Later ones wait for that check, or they would overtake it.
         var undecided: Set<[UInt8]> = []
         for index in waiters.indices {
             let waiter = waiters[index]
@@ -196,7 +189,7 @@ final class BlockedClients {
                 continue
             }
             let counts = waiter.questions.flatMap { available[$0] ?? [] }
-            // Whoever only reads takes nothing from the others.
+            // A client that only reads takes nothing from the others.
             let isExclusive = waiter.isForMembers || !waiter.command.items.isEmpty
             let found = zip(waiter.command.keys, counts).first { key, count in
                 count.map { $0 > (isExclusive ? Int64(grants[key]?.count ?? 0) : 0) } ?? true
@@ -208,11 +201,12 @@ final class BlockedClients {
                 continue
             }
             served.insert(waiter.id)
-            // An error takes nothing, and so everybody gets it.
+            // An error takes nothing, so every client gets it.
             if isExclusive, count != nil {
-                grants[key, default: []].append(Grant(node: waiter.id.node, arrival: waiter.arrival, until: timing.now + Self.grantTime))
+                grants[key, default: []].append(
+                    Grant(node: waiter.id.node, arrival: waiter.arrival, until: replica.timing.now + Self.grantTimeout))
             }
-            answer(waiter.id.node, waiter.id.token, .integer(1))
+            answer(waiter.id, isWoken: true)
         }
         if !served.isEmpty { remove { served.contains($0.id) } }
         for index in waiters.indices where seen.contains(waiters[index].id) { waiters[index].command = waiters[index].command.afterWaiting }

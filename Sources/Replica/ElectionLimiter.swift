@@ -1,22 +1,22 @@
 package import Paxos
 
-/// Which of a node's replicas may stand for election. A candidacy writes to the disks of several nodes. If those of a thousand groups began together, none
-/// would get its answers in time.
+/// Limits how many of a node's replicas are candidates at once. A candidacy writes to the disks of several nodes. If a thousand groups began
+/// their elections together, all of them would time out.
 package final class ElectionLimiter {
     private let candidatesMax: Int
     private var candidateCount = 0
     /// When each other node was last elected by any group.
     private var electedAt: [NodeID: Instant] = [:]
 
-    /// A node that wins one election after the other will soon come to its next group.
+    /// A node that wins one election after the other will soon start the election of its next group.
     private static let nextElectionWithin = TimeSpan.milliseconds(500)
-    /// It may never come, though.
+    /// A group waits no longer than this for its preferred leader.
     private static let waitMax = TimeSpan.milliseconds(20_000)
 
     /// Other nodes may still be opening their files until then.
     private var othersStartUntil = Instant.zero
 
-    /// The target of a handover stands at once. So the leaders of this node begin their handovers one after the other.
+    /// The target of a handover becomes a candidate at once. So the leaders of this node begin their handovers one after the other.
     private var nextHandoverAt = Instant.zero
     private static let handoverInterval = TimeSpan.milliseconds(10)
 
@@ -27,8 +27,7 @@ package final class ElectionLimiter {
 
     package func elected(_ node: NodeID, at now: Instant) { electedAt[node] = now }
 
-    /// `preferred` is the other node that ought to lead the group, which has had no leader since `since`. If this node were faster, it would have to hand
-    /// over soon.
+    /// The group has had no leader since `since`, and prefers the peer `preferred`. If this node won, it would soon have to hand over.
     package func mayStand(for preferred: NodeID?, since: Instant, at now: Instant) -> Bool {
         guard candidateCount < candidatesMax else { return false }
         guard let preferred, now - since < Self.waitMax else { return true }
@@ -42,5 +41,23 @@ package final class ElectionLimiter {
     package func changed(from wasCandidate: Bool, to isCandidate: Bool) {
         guard wasCandidate != isCandidate else { return }
         candidateCount += isCandidate ? 1 : -1
+    }
+}
+
+/// One replica's use of its node's `ElectionLimiter`.
+struct ElectionGate {
+    let limiter: ElectionLimiter
+    /// When the group last had a leader, or this replica started.
+    private(set) var lastLedAt: Instant
+
+    func mayStand(isLeader: Bool, preferredPeer: NodeID?, at now: Instant) -> Bool {
+        isLeader ? limiter.mayHandOver(at: now) : limiter.mayStand(for: preferredPeer, since: lastLedAt, at: now)
+    }
+
+    mutating func changed(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
+        limiter.changed(from: old.isCandidate, to: new.isCandidate)
+        guard let leader = new.leader else { return }
+        lastLedAt = clocks.now
+        if leader != old.leader { limiter.elected(leader, at: lastLedAt) }
     }
 }

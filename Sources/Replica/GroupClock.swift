@@ -2,15 +2,15 @@ package import Paxos
 
 /// The time by which a group's keys expire, as one replica knows it (docs/protocol.md, "Expiry").
 ///
-/// The leader decides on it, and its heartbeats tell the others. The time goes on with the leader's monotonic clock, and is corrected slowly
+/// The leader decides on it, and its heartbeats tell the others. The time advances with the leader's monotonic clock, and is corrected slowly
 /// towards a time that the wall clocks of a quorum have reached. So no single wall clock that is wrong, or is set, lets a key expire early.
 package struct GroupClock {
     /// How many nanoseconds the group's time is ahead of this node's monotonic clock. Nil while this replica does not know the time.
     private var lead: Int64?
     private var correctedAt = Instant.zero
-    /// The same for the wall clocks of the nodes.
+    /// The same offset for each node's wall clock.
     private var wallLeads: [NodeID: Int64] = [:]
-    /// The nodes whose last readings came with promises. These may have waited for long, with nothing newer behind them.
+    /// The nodes whose last readings came with promises. A promise may have been delayed for long, and no newer reading has followed it.
     private var promisers: Set<NodeID> = []
     /// When a leader without a time stops waiting for more and newer readings of wall clocks.
     private var beginsAt: Instant?
@@ -41,13 +41,13 @@ package struct GroupClock {
         Int64(min(stamp.rawValue, UInt64(Int64.max / 2_000_000))) * 1_000_000 - now.nanoseconds
     }
 
-    /// Takes the time from a leader's heartbeat. A heartbeat that was long on its way says too little, and must not set the time back: keys
-    /// that live from then on would expire early under another leader.
+    /// Takes the time from a leader's heartbeat. A delayed heartbeat carries an old time, and must not set the clock back: TTLs
+    /// that begin afterwards would expire early under another leader.
     package mutating func follow(_ time: Stamp, at now: Instant) {
         guard time > .zero else { return }
-        let heard = Self.lead(of: time, at: now)
+        let received = Self.lead(of: time, at: now)
         let drift = (now - correctedAt).nanoseconds / 1000 * Self.driftPerMille
-        lead = lead.map { max($0 - drift, heard) } ?? heard
+        lead = lead.map { max($0 - drift, received) } ?? received
         correctedAt = now
     }
 
@@ -67,7 +67,7 @@ package struct GroupClock {
 
     package func isCorrectionDue(at now: Instant) -> Bool { now >= correctionDueAt }
 
-    /// Corrects a leader's time. A leader that has not heard of the time begins with one that a quorum has reached.
+    /// Corrects a leader's time. A leader that does not know the time begins with one that a quorum has reached.
     package mutating func correct(by electorate: Electorate, at now: Instant) {
         let sinceLast = now - correctedAt
         correctedAt = now
@@ -78,7 +78,7 @@ package struct GroupClock {
             let most = sinceLast.nanoseconds / 1000 * Self.correctionPerMille
             self.lead = lead + min(max(reached - lead, -most), most)
         } else {
-            // The slowest clock of a bare quorum may be wrong, or its reading may have been long on its way. The group would lag for long, and
+            // The slowest clock of a bare quorum may be wrong, or its reading may have been delayed. The group would lag for long, and
             // its keys would lose that much of their TTLs when they move to a shard that does not lag.
             if leads[0] - reached > Self.agreement.nanoseconds {
                 // Without replies to its heartbeats, a leader could not get anything chosen either.

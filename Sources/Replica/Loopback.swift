@@ -10,7 +10,6 @@ final class Loopback {
     private let network: any NetworkPort
     private let timing: any TimingPort
     private var queue: Deque<ServiceMessage> = []
-    var answer: ((ReplicaAnswer) -> Void)?
 
     init(node: NodeID, shard: ShardID, network: any NetworkPort, timing: any TimingPort) {
         self.node = node

@@ -57,7 +57,7 @@ extension TablePort {
 package struct ReadTime: Hashable, Sendable {
     /// The group's time. 0 where it is not known: then the log's time counts.
     package let time: UInt64
-    /// Whether an answer may not depend on a key that has expired while the log does not say so yet. Another leader might still find the key.
+    /// If set, no answer may depend on a key that has expired after the log's time, since another leader might still find the key.
     /// Such an answer is `Outcome.failed(.expiryPending)`.
     package let followsLog: Bool
 
@@ -73,7 +73,7 @@ package struct TableExpiry: Hashable, Sendable {
     package let time: UInt64
     /// When the next key expires, or somewhat earlier. Nil if none does.
     package let next: UInt64?
-    /// Nil where nobody has asked.
+    /// Nil unless this answers `findExpired`.
     package let expired: [[UInt8]]?
 
     package init(time: UInt64, next: UInt64?, expired: [[UInt8]]?) {
@@ -86,7 +86,7 @@ package struct TableExpiry: Hashable, Sendable {
 /// A replica's snapshots: files that hold the table at one slot, made for others or received from them. Work on these files runs beside the
 /// table's own, in small steps, so that neither applying nor reading waits for long.
 package protocol SnapshotPort: AnyObject {
-    /// Names the newest snapshot at `atLeast` or above. Makes one now if there is none, or if `isFresh`. Answered by `snapshotOffered` once
+    /// Offers the newest snapshot at `atLeast` or above. Makes one now if there is none, or if `isFresh`. Answered by `snapshotOffered` once
     /// the snapshot is complete, with nil if none can be made (the table is below `atLeast`).
     func offer(atLeast: Slot, isFresh: Bool)
     /// Reads a piece of a snapshot that was offered; answered by `snapshotRead`, with nil if the snapshot is not kept any more.
@@ -126,7 +126,7 @@ package struct SnapshotOffer: Hashable, Sendable {
     package let slot: Slot
     package let byteCount: UInt64
     package let hash: UInt64
-    /// The hash by which its rows have to be compared with other replicas' rows; nil once a quorum has had the same.
+    /// The hash by which its rows have to be compared with other replicas' rows; nil once a quorum has confirmed them.
     package let rows: TableHash?
 
     package init(slot: Slot, byteCount: UInt64, hash: UInt64, rows: TableHash? = nil) {
@@ -142,7 +142,7 @@ package struct AppliedCommand: Hashable, Sendable {
     package let session: SessionID
     package let sequence: UInt64
     package let outcome: Outcome
-    /// Nil if nothing has changed, or nobody wants to know.
+    /// Nil if nothing has changed, or `reportChanges` is off.
     package let changes: KeyChanges?
 
     package init(session: SessionID, sequence: UInt64, outcome: Outcome, changes: KeyChanges? = nil) {
@@ -157,7 +157,7 @@ package struct AppliedCommand: Hashable, Sendable {
 package struct TableHash: Hashable, Sendable {
     package let slot: Slot
     package let value: UInt64
-    /// The table came from a peer, and no quorum has had the same hash since.
+    /// The table came from a peer, and no quorum has confirmed its hash since.
     package let isCopy: Bool
 
     package init(slot: Slot, value: UInt64, isCopy: Bool = false) {

@@ -9,7 +9,7 @@ package protocol ProcedurePort: AnyObject {
 
 /// The rows that a procedure sees. All answers to one procedure are of one state. To be called on the owner's thread, one call at a time.
 package protocol ProcedureRows: AnyObject {
-    /// The group's. It decides what some commands do.
+    /// The group's level, which decides what some commands do.
     var featureLevel: UInt16 { get }
     /// Nil for a key that does not exist. Nil for all if they can't be read now.
     func find(_ keys: [[UInt8]], completion: @escaping ([FoundRow?]?) -> Void)

@@ -2,8 +2,8 @@ internal import DequeModule
 internal import KeyValue
 internal import Paxos
 
-/// Carries out procedures where this node leads the shard: one after the other, each on the rows as the one before has left them. So many
-/// scripts for one key take one commit together, and not one each (docs/protocol.md, "Scripts").
+/// Carries out procedures where this node leads the shard: one after the other, each on the rows as the one before has left them. Many
+/// scripts for one key thus share one commit (docs/protocol.md, "Scripts").
 ///
 /// The effects enter the log under the session and sequence of the procedure. The entry says what the procedure has found: if another command
 /// has changed that meanwhile, nothing happens. The procedure then runs again exclusively, while other writes are held back.
@@ -22,30 +22,23 @@ final class ProcedureQueue {
 
     private let port: any ProcedurePort
     private let replica: Replica
-    private let refuse: (NodeID, SessionID, UInt64, Refusal) -> Void
-    private let read: (Query, @escaping (Outcome?) -> Void) -> Void
     private let waitingMax: Int
 
     private var ballot: Ballot?
     private var waiting: Deque<Waiting> = []
-    /// A split holds these back. They join `waiting` together when it lets writes go on, so that none waits for a second hold.
+    /// A split holds these back. They join `waiting` together when it releases the writes, so that none waits for a second hold.
     private var throttled: [Waiting] = []
     private var running: (id: CommandID, view: ProcedureView)?
     private var unapplied = UnappliedEffects()
-    /// Of each session the last procedure that has its outcome. A copy of it that comes late is not run.
+    /// Each session's last procedure that has an outcome. A late copy of it does not run.
     private var settledUpTo: [SessionID: UInt64] = [:]
     private var hold: WriteHold
     private var contended = ContendedKeys()
 
-    init(
-        port: any ProcedurePort, replica: Replica, waitingMax: Int, holdTimeMax: TimeSpan,
-        refuse: @escaping (NodeID, SessionID, UInt64, Refusal) -> Void, read: @escaping (Query, @escaping (Outcome?) -> Void) -> Void
-    ) {
+    init(port: any ProcedurePort, replica: Replica, waitingMax: Int, holdTimeMax: TimeSpan) {
         self.port = port
         self.replica = replica
         self.waitingMax = waitingMax
-        self.refuse = refuse
-        self.read = read
         hold = WriteHold(replica, timeMax: holdTimeMax)
     }
 
@@ -66,7 +59,7 @@ final class ProcedureQueue {
             isExclusive: contended.includes(procedure.keys, at: now))
         let writes = replica.proposals.throttled
         if writes.isActive, writes.concerns(procedure.keys) || throttled.contains(where: { $0.id.session == id.session }) {
-            guard throttled.count < waitingMax else { return refuse(origin, id.session, id.sequence, .busy) }
+            guard throttled.count < waitingMax else { return refuse(new, .busy) }
             return throttled.append(new)
         }
         admit(new)
@@ -76,21 +69,21 @@ final class ProcedureQueue {
     private func admit(_ new: Waiting) {
         let id = new.id
         guard ballot != nil else { return refuse(new) }
-        // Sent again while it is under way: its outcome is the answer to both.
+        // The first copy's outcome also answers this retry.
         guard running?.id != id, !unapplied.contains(id) else { return }
-        // What a session sends again belongs before its later procedures.
+        // A retry goes before its session's later procedures.
         let index = waiting.firstIndex { $0.id.sequence >= id.sequence && $0.id.session == id.session } ?? waiting.count
         if index < waiting.count, waiting[index].id == id {
             let wasExclusive = waiting[index].isExclusive
             waiting[index] = new
             if wasExclusive { waiting[index].isExclusive = true }
         } else {
-            guard waiting.count < waitingMax else { return refuse(new.origin, id.session, id.sequence, .busy) }
+            guard waiting.count < waitingMax else { return refuse(new, .busy) }
             waiting.insert(new, at: index)
         }
     }
 
-    /// To be called in each turn.
+    /// Call this in each event loop iteration.
     func tick() {
         followLeader()
         if now >= hold.deadline {
@@ -132,15 +125,13 @@ final class ProcedureQueue {
         running?.view.fail(.unavailable)
     }
 
-    /// A client that is told of the leader which it has asked would not send again.
-    private func refuse(_ procedure: Waiting) {
-        let leader = replica.status.leads == nil ? replica.status.leader?.rawValue : nil
-        refuse(procedure.origin, procedure.id.session, procedure.id.sequence, .notLeader(leader))
+    private func refuse(_ procedure: Waiting, _ refusal: Refusal? = nil) {
+        replica.onAnswer(.refused(procedure.origin, procedure.id.session, procedure.id.sequence, refusal ?? replica.notLeader))
     }
 
     private func runNext() {
         while running == nil, let next = waiting.first {
-            guard let time = replica.groupTime, replica.follows(next.previous, of: next.id.session) else {
+            guard let time = replica.expiry.time, replica.follows(next.previous, of: next.id.session) else {
                 refuse(waiting.removeFirst())
                 continue
             }
@@ -160,7 +151,11 @@ final class ProcedureQueue {
     private func run(_ procedure: Waiting, at time: UInt64, isExclusive: Bool) {
         let view = ProcedureView(
             at: time, featureLevel: replica.status.level.rawValue, isExclusive: isExclusive,
-            unapplied: { [weak self] in self?.unapplied ?? UnappliedEffects() }, table: read)
+            unapplied: { [weak self] in self?.unapplied ?? UnappliedEffects() },
+            table: { [weak replica] query, completion in
+                guard let replica else { return completion(nil) }
+                replica.readLocally(query, atLogTime: true) { completion($0.outcome) }
+            })
         running = (procedure.id, view)
         port.run(procedure.procedure, at: time, rows: view) { [weak self] result in self?.finished(procedure, view, result) }
     }
@@ -210,7 +205,7 @@ final class ProcedureQueue {
     }
 }
 
-/// The keys of procedures that have lately met a conflict. Procedures that name one of them run exclusively from the start.
+/// The keys of procedures that have recently met a conflict. Procedures that name one of them run exclusively from the start.
 private struct ContendedKeys {
     private static let memory = TimeSpan.milliseconds(1000)
     private static let countMax = 4096

@@ -1,7 +1,7 @@
 package import Paxos
 
-/// Decides when a leader proposes the commands that have gathered. If a quorum is near, the leader has one batch under way at a time: a
-/// sync is so short there that batches would otherwise be small, and each batch costs every replica a turn, a commit and a message,
+/// Decides when a leader proposes the commands that have gathered. If a quorum is near, the leader has one batch in flight at a time: a
+/// sync is so short there that batches would otherwise be small, and each batch costs every replica an event loop iteration, a commit and a message,
 /// whatever it holds. If the quorum is far away, a command would wait for another batch's round trip. Batches then follow one another as
 /// fast as the leader's own ledger takes them.
 package struct ProposalPacing: Hashable {
@@ -18,13 +18,12 @@ package struct ProposalPacing: Hashable {
         var samples = 0
     }
 
-    /// After so many samples the shortest round trip is measured anew, so that a peer that has moved away is noticed.
+    /// After this many samples the shortest round trip is measured again, so that a peer that has moved away is noticed.
     private static let samplesMax = 200
 
     package init() {}
 
-    /// `node` has answered a heartbeat that was sent `span` ago.
-    package mutating func heard(from node: NodeID, after span: TimeSpan) {
+    package mutating func recordRoundTrip(_ span: TimeSpan, to node: NodeID) {
         guard let index = roundTrips.firstIndex(where: { $0.node == node }) else {
             return roundTrips.append(RoundTrip(node: node, shortest: span))
         }
@@ -34,7 +33,7 @@ package struct ProposalPacing: Hashable {
         roundTrips[index].samples += 1
     }
 
-    /// Whether at least `count` of these peers are near. All of them have answered lately.
+    /// Whether at least `count` of these peers are near. All of them have answered recently.
     package func areNear(_ peers: [NodeID], atLeast count: Int) -> Bool {
         roundTrips.count { $0.shortest < Self.nearMax && peers.contains($0.node) } >= count
     }

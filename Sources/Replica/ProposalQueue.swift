@@ -1,9 +1,17 @@
 internal import DequeModule
 internal import KeyValue
+internal import Paxos
 
-/// The commands that a leader has taken and not yet proposed. Two things can hold them back: a split those of its keys (`WriteThrottle`), and
-/// an exclusive script all that come after it has asked (`WriteHold`).
-struct ProposalQueue {
+struct Proposal {
+    let origin: NodeID
+    let session: SessionID
+    let sequence: UInt64
+    var command: [UInt8]
+}
+
+/// The commands that a leader has taken and not yet proposed. A split can hold back the writes of its keys (`WriteThrottle`), and
+/// an exclusive script can hold back all later writes (`WriteHold`).
+final class ProposalQueue {
     private var queued: Deque<Proposal> = []
     private(set) var throttled: ThrottledWrites = ThrottledWrites()
     /// While a script's hold lasts, only so many of `queued` may be proposed.
@@ -11,31 +19,30 @@ struct ProposalQueue {
     private(set) var byteCount: Int = 0
 
     var count: Int { queued.count + throttled.count }
-    /// Throttled writes give a turn nothing to do.
+    /// Throttled writes do not count: they need no iteration of the event loop.
     var hasWork: Bool { !queued.isEmpty }
 
-    mutating func add(_ proposal: Proposal, isEffects: Bool) {
+    func add(_ proposal: Proposal, isEffects: Bool) {
         byteCount += proposal.command.count
         if isEffects || !throttled.hold(proposal) { enqueue(proposal, isEffects: isEffects) }
     }
 
-    /// The leader's own commands say the time, which reads wait for. So no split holds them back.
-    mutating func addOwn(_ proposal: Proposal) {
-        byteCount += proposal.command.count
-        queued.append(proposal)
+    /// Adds a command of the leader itself, which has no session and is lost with the leadership. No split holds it back, since reads may wait
+    /// for the time that it logs.
+    func addOwn(_ command: [UInt8], of leader: NodeID) {
+        byteCount += command.count
+        queued.append(Proposal(origin: leader, session: .none, sequence: 0, command: command))
     }
 
-    /// Returns false unless the last command is one of the leader that says the time.
-    mutating func updateTimeOfLast(to time: UInt64) -> Bool {
+    /// Returns false unless the last command is the leader's own and logs the time.
+    func updateTimeOfLast(to time: UInt64) -> Bool {
         guard let last = queued.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
-        var command = last.command
-        SessionCommand.write(time: time, into: &command)
-        queued[queued.count - 1] = Proposal(origin: last.origin, session: .none, sequence: 0, command: command)
+        SessionCommand.write(time: time, into: &queued[queued.count - 1].command)
         return true
     }
 
     /// The last command may go beyond `byteRoom`.
-    mutating func take(atMost countMax: Int, byteRoom: Int) -> [[UInt8]] {
+    func take(atMost countMax: Int, byteRoom: Int) -> [[UInt8]] {
         let count = min(countMax, queued.count, admittedCount ?? .max)
         guard count > 0 else { return [] }
         let before = byteCount
@@ -50,14 +57,14 @@ struct ProposalQueue {
         return commands
     }
 
-    mutating func removeAll() -> Deque<Proposal> {
+    func removeAll() -> Deque<Proposal> {
         throttle([])
         defer { (queued, byteCount) = ([], 0) }
         return queued
     }
 
     /// A script's effects pass the writes that it holds back, but no command of their own session.
-    private mutating func enqueue(_ proposal: Proposal, isEffects: Bool) {
+    private func enqueue(_ proposal: Proposal, isEffects: Bool) {
         guard isEffects, let admitted = admittedCount else { return queued.append(proposal) }
         let behindOwn = queued.lastIndex { $0.session == proposal.session }.map { $0 + 1 } ?? 0
         let index = min(max(admitted, behindOwn), queued.count)
@@ -67,8 +74,8 @@ struct ProposalQueue {
 
     // MARK: Holds
 
-    /// Writes of these keys wait from now on. Without keys, all go on.
-    mutating func throttle(_ keys: [KeyBounds]) {
+    /// Writes of these keys wait from now on. An empty list releases all writes.
+    func throttle(_ keys: [KeyBounds]) {
         for proposal in throttled.use(keys) { queued.append(proposal) }
     }
 
@@ -77,7 +84,7 @@ struct ProposalQueue {
     /// Everything that came before the hold has been proposed.
     var isDrained: Bool { admittedCount == 0 }
 
-    mutating func hold() { admittedCount = queued.count }
+    func hold() { admittedCount = queued.count }
 
-    mutating func release() { admittedCount = nil }
+    func release() { admittedCount = nil }
 }

@@ -23,8 +23,8 @@ struct ReadQueue {
         case refuse(Reader)
     }
 
-    /// So many queries are worth a call of the table while the event loop still takes requests.
-    static let handedOverAtOnce = 16
+    /// This many queries are worth a call of the table while the event loop still takes requests.
+    static let batchSize = 16
 
     private var waiting: Deque<(query: Query, read: Read, needs: Slot)> = []
     /// The table answers in this order.
@@ -32,11 +32,12 @@ struct ReadQueue {
     private var gathered: [Query] = []
     private var confirming: Deque<(read: Read, outcome: Outcome)> = []
     private var isConfirmationWanted = false
-    /// Queries to which the table has no answer before the log says what time it is.
+    /// Queries that the table can't answer until the log has reached the group's time.
     private var pendingQueries: Deque<Query> = []
     private var postponed: [(query: Query, read: Read)] = []
 
     var count: Int { waiting.count + reading.count + confirming.count + postponed.count }
+    var localCount: Int { reading.count { $0.ballot == nil } }
     var hasWaiting: Bool { !waiting.isEmpty }
 
     // MARK: Waiting for slots
@@ -61,19 +62,18 @@ struct ReadQueue {
     mutating func start(_ query: Query, _ read: Read) -> Bool {
         reading.append(read)
         gathered.append(query)
-        return gathered.count >= Self.handedOverAtOnce
+        return gathered.count >= Self.batchSize
     }
 
     var hasGathered: Bool { !gathered.isEmpty }
 
-    /// Hands the gathered queries to `table`.
     mutating func handOver(to table: any TablePort, at time: ReadTime) {
         table.read(gathered, at: time)
         gathered.removeAll(keepingCapacity: true)
     }
 
-    /// Only while nothing is gathered.
-    mutating func repeatNow(_ query: Query, _ read: Read, _ table: any TablePort, at time: ReadTime) {
+    /// Requires that nothing is gathered, since the table answers in order.
+    mutating func startAlone(_ query: Query, _ read: Read, _ table: any TablePort, at time: ReadTime) {
         reading.append(read)
         table.read([query], at: time)
     }
@@ -83,7 +83,7 @@ struct ReadQueue {
 
     // MARK: Waiting for the log's time
 
-    mutating func areToBePostponed(_ queries: [Query]) { pendingQueries += queries }
+    mutating func expectPostponed(_ queries: [Query]) { pendingQueries += queries }
 
     /// The query of the read whose outcome is `expiryPending`.
     mutating func takePendingQuery() -> Query { pendingQueries.removeFirst() }
@@ -110,7 +110,7 @@ struct ReadQueue {
         return isConfirmationWanted
     }
 
-    /// `confirmedAt`: a quorum still followed this leader after that moment.
+    /// `confirmedAt`: a quorum still followed this leader after the moment that it returns.
     mutating func nextConfirmed(leads ballot: Ballot?, confirmedAt: () -> Instant?) -> Next? {
         guard let first = confirming.first else { return nil }
         if ballot != first.read.ballot {

@@ -1,340 +1,149 @@
 internal import DequeModule
 internal import KeyValue
 internal import Paxos
+internal import Sharding
 
-/// Drives one group in turns: what comes in while the ledger syncs gathers, and goes into the next write as one batch.
-/// There is no timer for batching and no `await` in a turn.
+/// Drives one group. Input that arrives while the ledger syncs goes into the next write as one batch. Batching needs no timer, and an event
+/// loop iteration has no `await`.
 final class Replica {
     private(set) var group: Group
-    /// The group's, as of its last step: to ask the group itself copies all of it.
+    /// The group's status after its last step. Asking the group itself would copy all of it.
     private(set) var status: GroupStatus
-    /// Of the last step too; nil until a read asks.
-    private var knownReadStatus: ReadStatus?
-    private let messageBytesMax: Int
-    /// The node that should lead, unless it is this one.
-    private var preferredPeer: NodeID?
+    /// Nil from each step until a read needs it.
+    private var cachedReadStatus: ReadStatus?
+    /// The ledger decides this, not the cluster file.
+    let isWitness: Bool
+    private let shard: ShardDescription
     private let stalenessMax: TimeSpan
-    let limits: ShardLimits
-    private let ledger: any LedgerPort
-    let table: any TablePort
+    private let limits: ShardLimits
+    private let table: any TablePort
+    private let network: any NetworkPort
     let timing: any TimingPort
-    private let elections: ElectionLimiter
     private let leases: SharedLeases
-    /// When the group last had a leader, or this replica began.
-    private var ledAt: Instant
-    private let send: (Envelope) -> Void
-    private let flush: () -> Void
-    let answer: (ReplicaAnswer) -> Void
+    /// The number of machine pauses that the group has been told of.
+    private var pauseCount: Int = 0
+    private var elections: ElectionGate
 
-    var proposals: ProposalQueue = ProposalQueue()
-    /// Of the sessions that had something proposed under `orderedBallot`.
-    private var sessions: [SessionID: SessionProgress] = [:]
-    private var orderedBallot: Ballot?
-
-    private var gathered: LedgerWrite?
-    private var isCommitting = false
-
-    private var feed = TableFeed()
-    /// Given to the table.
-    private(set) var handedUpTo: Slot
-    var reads = ReadQueue()
-    private var ledgerReads: [UInt64: LogRequest] = [:]
-    private var ledgerReadToken: UInt64 = 0
-
-    /// The newest that its table has said.
-    private(set) var tableHash: TableHash?
-    /// Rows up to here are given up, or soon will be.
-    private(set) var compactedUpTo: Slot
-    /// Of this replica's own disk.
-    private(set) var hasRoom = true
-    private let compaction: CompactionPolicy
-    private var catchUpCost = CatchUpCost()
-    private var pacing = ProposalPacing()
-    /// The pauses of the machine that the group has been told of.
-    private var pauseCount = 0
-    var clock = GroupClock()
-    var expiry = KeyExpiry()
-    /// When the last command of a client came.
-    private(set) var askedAt = Instant.zero
+    let proposals: ProposalQueue
+    private var sessions: SessionOrder = SessionOrder()
+    private var pacing: ProposalPacing = ProposalPacing()
+    let log: ReplicaLog
+    private var feed: TableFeed
+    private(set) var reads: ReadQueue = ReadQueue()
+    let expiry: KeyExpiry
 
     private var requests: [ReplicaRequest] = []
-
-    private struct SessionProgress {
-        var lastProposed: UInt64
-        var lastApplied: UInt64 = 0
-    }
+    var onAnswer: (ReplicaAnswer) -> Void = { _ in }
 
     init(
-        group: Group, compactedUpTo: Slot, stalenessMax: TimeSpan, limits: ShardLimits, ledger: any LedgerPort, table: any TablePort,
-        timing: any TimingPort, elections: ElectionLimiter, leases: SharedLeases,
-        send: @escaping (Envelope) -> Void, flush: @escaping () -> Void, answer: @escaping (ReplicaAnswer) -> Void
+        _ group: Group, settings: ShardServer.Settings, compactedUpTo: Slot, ledger: any LedgerPort, table: any TablePort,
+        network: any NetworkPort, timing: any TimingPort, elections: ElectionLimiter, leases: SharedLeases
     ) {
         self.group = group
-        status = group.status
-        messageBytesMax = group.settings.messageBytesMax
-        preferredPeer = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
-        handedUpTo = group.handedUpTo
-        self.compactedUpTo = compactedUpTo
-        compaction = CompactionPolicy(tailSlots: limits.logTailSlots)
-        self.stalenessMax = stalenessMax
-        self.limits = limits
-        self.ledger = ledger
         self.table = table
+        self.network = network
         self.timing = timing
-        self.elections = elections
         self.leases = leases
-        ledAt = timing.now
-        self.send = send
-        self.flush = flush
-        self.answer = answer
+        self.elections = ElectionGate(limiter: elections, lastLedAt: timing.now)
+        status = group.status
+        isWitness = group.isWitness
+        shard = settings.shard
+        stalenessMax = settings.cluster.stalenessMax
+        limits = settings.limits
+        proposals = ProposalQueue()
+        log = ReplicaLog(ledger, compactedUpTo: compactedUpTo, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
+        feed = TableFeed(handedUpTo: group.handedUpTo)
+        expiry = KeyExpiry(node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing)
     }
 
-    /// What has come up since the last call, in order. The owner calls this after each call that may step the group.
+    /// The requests since the last call, in order. The owner calls this after each call that may step the group.
     func takeRequests() -> [ReplicaRequest] {
         if requests.isEmpty { return [] }
         defer { requests = [] }
         return requests
     }
 
-    var readCount: Int { reads.count }
-    var ledgerReadCount: Int { ledgerReads.count }
+    /// A client that is redirected to the node which it has just asked would not retry. So a leader names none.
+    var notLeader: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
 
-    // MARK: What comes in
+    /// The voters that have tables to compare. Witnesses have none.
+    var tableElectorate: Electorate? { group.configuration.map { Electorate($0.members.filter { !$0.isWitness }) } }
+
+    // MARK: Input
 
     func received(_ envelope: Envelope) {
         switch envelope.message {
-        case .heartbeat:
-            watchClocks()
-            if status.leads == nil { clock.follow(envelope.clock, at: timing.now) }
-        case .heartbeatReply(let message):
-            pacing.heard(from: envelope.from.node, after: timing.now - message.sentAt)
-            clock.note(wallClock: envelope.clock, of: envelope.from.node, at: timing.now)
-        case .promise: clock.note(wallClock: envelope.clock, of: envelope.from.node, at: timing.now, inPromise: true)
+        case .heartbeat: watchClocks()
+        case .heartbeatReply(let message): pacing.recordRoundTrip(timing.now - message.sentAt, to: envelope.from.node)
         default: break
         }
+        expiry.readClock(of: envelope, isLeader: status.leads != nil)
         step(.received(envelope))
     }
-
-    func handOver() { step(.handoverWanted) }
-
-    func wake() { step(.wakeWanted) }
 
     func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
         let isLeaderNew = preferredLeader != group.preferredLeader
         group.use(firstMembers: firstMembers, otherNodes: otherNodes, preferredLeader: preferredLeader)
-        preferredPeer = preferredLeader == group.identity.node ? nil : preferredLeader
-        if isLeaderNew { wake() }
+        if isLeaderNew { step(.wakeWanted) }
     }
 
-    /// Before the lease of a quiescent group, or the age of its table, is asked for.
+    /// Call this before reading a quiescent group's lease or staleness.
     func updateLease() {
         guard status.isQuiescent else { return }
         leases.update(&group)
-        knownReadStatus = nil
+        cachedReadStatus = nil
     }
 
-    func streamsChanged(with nodes: [NodeID]) { step(.streamsChanged(with: nodes)) }
-
-    /// What the group has to say about it; nothing is done where this replica does not lead.
-    func replace(_ node: NodeID) -> [Notice] { step(.replacementWanted(node)) }
-
-    /// The same for the members of the group.
-    func want(members nodes: [NodeID]) -> [Notice] { step(.membersWanted(nodes)) }
-
-    func hasNoReplica(_ node: NodeID) { step(.hasNoReplica(node)) }
-
-    func snapshotNotFound() { step(.snapshotNotFound) }
-
-    /// Writes that need room are refused: nothing of them reaches the log.
-    var refusesWrites: Bool { status.refusesWrites }
+    // MARK: Writes
 
     /// Whether `propose` would take a command that the session has sent after `previous`.
-    func follows(_ previous: UInt64, of session: SessionID) -> Bool {
-        previous == 0 || orderedBallot == status.leads && sessions[session]?.lastProposed == previous
-    }
+    func follows(_ previous: UInt64, of session: SessionID) -> Bool { sessions.follows(previous, of: session, under: status.leads) }
 
-    /// Refused unless this replica leads and proposed, or has queued, what the session sent before. True if the command will be proposed.
+    /// Whether a read of the table sees every command that no script holds back.
+    var isDrained: Bool { proposals.isDrained && status.isReadable && !status.hasOpenProposals && status.chosenUpTo <= feed.handedUpTo }
+
+    /// Returns whether the command will be proposed. That requires that this replica leads, and has taken the session's previous command.
     @discardableResult func propose(
         from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], isEffects: Bool = false
     ) -> Bool {
         func refuse(_ refusal: Refusal) -> Bool {
-            answer(.refused(origin, session, sequence, refusal))
+            onAnswer(.refused(origin, session, sequence, refusal))
             return false
         }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
-        askedAt = timing.now
-        if orderedBallot != ballot {
-            orderedBallot = ballot
-            sessions = [:]
-        }
-        let known = sessions.index(forKey: session)
-        let progress = known.map { sessions.values[$0] }
-        // Sent again while it is under way: its outcome is the answer to both. Proposed again and again, what a leader without followers
-        // is asked would fill its window.
-        if let progress, sequence <= progress.lastProposed, sequence > progress.lastApplied { return false }
-        guard previous == 0 || progress?.lastProposed == previous else { return refuse(.notLeader(nil)) }
-        guard !refusesWrites || !SessionCommand.needsRoom(command) else { return refuse(.diskFull) }
+        expiry.clientRequested()
+        let lookup = sessions.lookUp(session, under: ballot)
+        // The first copy's outcome also answers this retry. Otherwise retries would fill the window of a leader without followers.
+        if sessions.isInFlight(sequence, of: lookup) { return false }
+        guard sessions.follows(previous, of: lookup) else { return refuse(.notLeader(nil)) }
+        guard !status.refusesWrites || !SessionCommand.needsRoom(command) else { return refuse(.diskFull) }
         guard proposals.count < limits.proposalsMax, proposals.byteCount + command.count <= limits.proposalBytesMax else {
             return refuse(.busy)
         }
         guard limits.admits(proposal: command, at: status.level) else { return refuse(.busy) }
         var command = command
         // The effects of a procedure have their time already.
-        guard isEffects || addTime(to: &command) else { return refuse(.notLeader(nil)) }
+        guard isEffects || expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
         addAnswerLimit(to: &command, for: origin, isEffects: isEffects)
-        if let known {
-            sessions.values[known].lastProposed = sequence
-        } else {
-            sessions[session] = SessionProgress(lastProposed: sequence)
-        }
+        sessions.proposed(sequence, of: lookup)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command), isEffects: isEffects)
         timing.requestIteration()
         return true
     }
 
-    func read(_ query: Query, for reader: Reader) {
-        guard reads.count < limits.readsMax else { return answer(.readRefused(reader, .busy)) }
-        if case .local = reader {
-            return start(query, ReadQueue.Read(reader: reader, arrivedAt: timing.now, ballot: nil))
-        }
-        guard let ballot = status.leads, status.isReadable else {
-            return answer(.readRefused(reader, .notLeader(status.leads == nil ? status.leader?.rawValue : nil)))
-        }
-        askedAt = timing.now
-        let read = ReadQueue.Read(reader: reader, arrivedAt: timing.now, ballot: ballot)
-        // A follower may have answered for what is chosen and not yet durable, thus not yet applied, here.
-        if !reads.hasWaiting, status.chosenUpTo <= handedUpTo { return start(query, read) }
-        reads.wait(query, read, for: status.chosenUpTo)
+    /// Writes the size limit of the answer into the command. A node with a table gets the answer from there, so no message has to carry it.
+    /// The effects of a script answer with its reply. Under a lower limit, their commands would act differently from what the script has seen.
+    private func addAnswerLimit(to command: inout [UInt8], for origin: NodeID, isEffects: Bool) {
+        guard status.level >= .third, SessionCommand.needsAnswerLimit(command) else { return }
+        let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
+        let limit = hasTable || isEffects ? StateMachine.answerBytesMax : limits.remoteAnswerBytesMax
+        SessionCommand.add(answerBytesMax: UInt32(clamping: limit), to: &command)
+    }
+
+    /// Proposes a command of the leader itself.
+    func proposeOwn(_ mutation: Mutation) {
+        proposals.addOwn(SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes, of: group.identity.node)
         timing.requestIteration()
-    }
-
-    func start(_ query: Query, _ read: ReadQueue.Read) {
-        // The table reads while the event loop still takes requests, and has its first answers when it is through with them.
-        if reads.start(query, read) { handOverReads() } else { timing.requestIteration() }
-    }
-
-    func handOverReads() {
-        guard reads.hasGathered else { return }
-        feedTable()
-        reads.handOver(to: table, at: readTime)
-    }
-
-    private var readTime: ReadTime {
-        guard status.level >= .replicatedSettings, let time = clock.time(at: timing.now) else { return ReadTime() }
-        return ReadTime(time: time, followsLog: status.leads != nil)
-    }
-
-    private func act(on next: ReadQueue.Next) {
-        switch next {
-        case .start(let query, let read): start(query, read)
-        case .answer(let reader, let outcome): answer(.read(reader, outcome))
-        case .refuse(let reader): answer(.readRefused(reader, .notLeader(status.leader?.rawValue)))
-        }
-    }
-
-    func completed(_ event: StorageEvent) {
-        switch event {
-        case .ledgerCommitted(let receipt):
-            isCommitting = false
-            step(.persisted(receipt))
-            endIteration()
-        case .ledgerEntries(let read, let rows):
-            catchUpCost.read(rows.entries)
-            guard let request = ledgerReads.removeValue(forKey: read.token) else { return }
-            // Not given up here: the ledger had no room for it.
-            if rows.entries.isEmpty, request.from > compactedUpTo, rows.compactedUpTo >= request.from {
-                requests.append(.notice(.logTooLarge(for: request.peer, needs: request.from)))
-            }
-            step(.ledgerRead(request, rows))
-        case .applied(let slot, let commands):
-            step(.applied(upTo: slot))
-            let isLeader = status.leads != nil
-            for command in commands {
-                if let changes = command.changes { requests.append(.keysChanged(changes)) }
-                if command.session == .none {
-                    saidTime(withKeys: command.outcome != .done)
-                    continue
-                }
-                if let known = sessions.index(forKey: command.session) { sessions.values[known].lastApplied = command.sequence }
-                answer(.applied(command, isLeader: isLeader))
-            }
-        case .hashed(let hash):
-            guard !group.isWitness else { return }
-            tableHash = hash
-            requests.append(.tellHash(hash))
-        case .roomChanged(let hasRoom):
-            self.hasRoom = hasRoom
-            step(.roomChanged(hasRoom: hasRoom))
-        case .snapshotInstalled(let snapshot):
-            requests.append(.keysChanged(nil))
-            handedUpTo = max(handedUpTo, snapshot.appliedUpTo)
-            // The log begins behind it now.
-            compactedUpTo = max(compactedUpTo, snapshot.slot)
-            step(.snapshotInstalled(snapshot))
-        case .snapshotOffered(let offer): if let offer { catchUpCost.made(offer) }
-        case .tableDurable, .snapshotRead, .snapshotStored, .snapshotRefused, .rowsHashed: break
-        case .pendingQueries(let queries): reads.areToBePostponed(queries)
-        case .expiry(let report): heard(report)
-        case .answers(let outcomes):
-            updateLease()
-            watchClocks()
-            for outcome in outcomes {
-                if case .failed(.expiryPending) = outcome { postpone(reads.takeRead()) } else { finish(reads.takeRead(), outcome) }
-            }
-            if reads.takeConfirmationWanted() { step(.confirmationWanted) }
-        }
-    }
-
-    func reportChanges(_ isWanted: Bool) { table.reportChanges(isWanted) }
-
-    /// Answered by `StorageEvent.rowsHashed`.
-    func hashRows(at slot: Slot) { table.hashRows(at: slot) }
-
-    var electorate: Electorate? { group.configuration.map { Electorate($0.members) } }
-
-    /// Witnesses have clocks, but no tables to compare.
-    var tableElectorate: Electorate? { group.configuration.map { Electorate($0.members.filter { !$0.isWitness }) } }
-
-    // MARK: The turn
-
-    /// False if a message has changed nothing since `earlier` but a deadline, as most heartbeats do. Call it before `takeRequests`: what these ask
-    /// for may have deadlines of its own.
-    func needsTurn(since earlier: GroupStatus) -> Bool {
-        status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || gathered != nil || proposals.hasWork || reads.hasWaiting
-            || reads.hasGathered
-    }
-
-    func endIteration() {
-        expireKeys()
-        if !isCommitting { proposeGathered() }
-        if timing.now >= status.deadline {
-            watchClocks()
-            step(.ticked(random: timing.random(), mayCampaign: mayStand))
-        }
-        while let next = reads.nextReady(handedUpTo: handedUpTo, leads: status.leads) { act(on: next) }
-        if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
-        handOverReads()
-        if !isCommitting, let write = gathered {
-            gathered = nil
-            isCommitting = true
-            // The followers' commits begin no later than this one, which may take this thread's processor.
-            flush()
-            ledger.commit(write)
-        }
-    }
-
-    private var mayStand: Bool {
-        guard status.leads == nil else { return elections.mayHandOver(at: timing.now) }
-        return elections.mayStand(for: preferredPeer, since: ledAt, at: timing.now)
-    }
-
-    /// Before a lease, or the age of the table, is relied on.
-    private func watchClocks() {
-        let count = leases.pauseCount(timing)
-        guard count != pauseCount else { return }
-        pauseCount = count
-        clock.forget()
-        step(.pauseNoticed)
     }
 
     private func proposeGathered() {
@@ -352,43 +161,234 @@ final class Replica {
         return pacing.areNear(livePeers.map(\.node), atLeast: configuration.quorum - 1)
     }
 
-    /// Those that have answered lately.
+    /// The peers that have answered recently.
     private var livePeers: [PeerProgress] {
         let now = timing.now
         let electionTimeout = group.settings.electionTimeout
         return group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + electionTimeout + electionTimeout } ?? false }
     }
 
-    /// What was queued and never proposed has not happened.
+    /// These commands were never proposed, so the refusal is definite.
     private func refuseProposals() {
         for proposal in proposals.removeAll() {
-            answer(.refused(proposal.origin, proposal.session, proposal.sequence, .notLeader(status.leader?.rawValue)))
+            onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, .notLeader(status.leader?.rawValue)))
         }
     }
 
-    @discardableResult private func step(_ input: Input) -> [Notice] {
+    // MARK: Reads
+
+    /// A linearizable read, which only the leader answers.
+    func read(_ query: Query, for id: QueryID) {
+        guard reads.count < limits.readsMax else { return onAnswer(.readRefused(id, .busy)) }
+        guard let ballot = status.leads, status.isReadable else { return onAnswer(.readRefused(id, notLeader)) }
+        expiry.clientRequested()
+        let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot)
+        // A follower may have acknowledged a write that is chosen, but is not durable here yet and therefore not applied.
+        if !reads.hasWaiting, status.chosenUpTo <= feed.handedUpTo { return start(query, read) }
+        reads.wait(query, read, for: status.chosenUpTo)
+        timing.requestIteration()
+    }
+
+    /// Reads this replica's table with bounded staleness. Keys expire by the group's time or, with `atLogTime`, by the log's.
+    func readLocally(_ query: Query, atLogTime: Bool = false, completion: @escaping (ServiceReply) -> Void) {
+        guard reads.count < limits.readsMax else {
+            return completion(.failed(.busy("shard \(shard.name) has too many reads waiting; try again")))
+        }
+        let read = ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil)
+        if atLogTime { startAlone(query, read, at: ReadTime()) } else { start(query, read) }
+    }
+
+    private func start(_ query: Query, _ read: ReadQueue.Read) {
+        // The table reads a full batch while the event loop still takes requests.
+        if reads.start(query, read) { handOverReads() } else { timing.requestIteration() }
+    }
+
+    private func startAlone(_ query: Query, _ read: ReadQueue.Read, at time: ReadTime) {
+        handOverReads()
+        reads.startAlone(query, read, table, at: time)
+    }
+
+    private func handOverReads() {
+        guard reads.hasGathered else { return }
+        feedTable()
+        reads.handOver(to: table, at: readTime)
+    }
+
+    private var readTime: ReadTime {
+        guard status.level >= .replicatedSettings, let time = expiry.time else { return ReadTime() }
+        return ReadTime(time: time, followsLog: status.leads != nil)
+    }
+
+    private func act(on next: ReadQueue.Next) {
+        switch next {
+        case .start(let query, let read): start(query, read)
+        case .answer(let reader, let outcome): deliver(outcome, to: reader)
+        case .refuse(.client(let id)): onAnswer(.readRefused(id, .notLeader(status.leader?.rawValue)))
+        case .refuse(.local): fatalError("invariant violated: a local read needs no leader")
+        }
+    }
+
+    private func deliver(_ outcome: Outcome, to reader: Reader) {
+        switch reader {
+        case .client(let id): onAnswer(.read(id, outcome))
+        case .local(let completion): completion(.outcome(outcome))
+        }
+    }
+
+    /// Checks leadership after the table has been read. Either the lease still holds, or a quorum has to confirm this ballot after the
+    /// read's arrival.
+    private func finish(_ read: ReadQueue.Read, _ outcome: Outcome) {
+        guard let ballot = read.ballot else {
+            if let staleness = readStatus.staleness(at: timing.now), staleness <= stalenessMax {
+                deliver(outcome, to: read.reader)
+            } else if case .local(let completion) = read.reader {
+                completion(.failed(staleFailure))
+            }
+            return
+        }
+        if status.leads == ballot, readStatus.leaseHolds(at: timing.now) {
+            deliver(outcome, to: read.reader)
+        } else {
+            reads.confirm(read, outcome)
+        }
+    }
+
+    private var readStatus: ReadStatus {
+        if let cachedReadStatus { return cachedReadStatus }
+        let status = group.readStatus
+        cachedReadStatus = status
+        return status
+    }
+
+    private var staleFailure: ServiceFailure {
+        let bound = Int(stalenessMax.milliseconds)
+        let age = group.staleness(at: timing.now).map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
+        return .stale("this datacenter's copy of \(shard.name) \(age); the bound is \(bound) ms: READWRITE asks the leader")
+    }
+
+    /// The read depends on a key that has expired after the log's time. A local read does not wait for the log.
+    private func postpone(_ read: ReadQueue.Read) {
+        let query = reads.takePendingQuery()
+        guard read.ballot != nil else { return startAlone(query, read, at: ReadTime(time: expiry.time ?? 0)) }
+        reads.postpone(query, read)
+        if status.leads != nil { expiry.logTimeForRead() }
+    }
+
+    private func retryPostponed() {
+        for (query, read) in reads.takePostponed() { act(on: status.leads == read.ballot ? .start(query, read) : .refuse(read.reader)) }
+    }
+
+    // MARK: Storage completions
+
+    func completed(_ event: StorageEvent) {
+        log.completed(event)
+        switch event {
+        case .ledgerCommitted(let receipt):
+            step(.persisted(receipt))
+            endIteration()
+        case .ledgerEntries(let read, let rows):
+            guard let request = log.takeRequest(of: read) else { return }
+            // This replica has not compacted these rows: the ledger has dropped them for lack of room.
+            if rows.entries.isEmpty, request.from > log.compactedUpTo, rows.compactedUpTo >= request.from {
+                requests.append(.notice(.logTooLarge(for: request.peer, needs: request.from)))
+            }
+            step(.ledgerRead(request, rows))
+        case .applied(let slot, let commands): applied(commands, upTo: slot)
+        case .roomChanged(let hasRoom): step(.roomChanged(hasRoom: hasRoom))
+        case .snapshotInstalled(let snapshot):
+            requests.append(.keysChanged(nil))
+            feed.advance(to: snapshot.appliedUpTo)
+            step(.snapshotInstalled(snapshot))
+        case .pendingQueries(let queries): reads.expectPostponed(queries)
+        case .expiry(let report):
+            expiry.received(report, isLeader: status.leads != nil)
+            timing.requestIteration()
+        case .answers(let outcomes):
+            updateLease()
+            watchClocks()
+            for outcome in outcomes {
+                if case .failed(.expiryPending) = outcome { postpone(reads.takeRead()) } else { finish(reads.takeRead(), outcome) }
+            }
+            if reads.takeConfirmationWanted() { step(.confirmationWanted) }
+        case .hashed, .rowsHashed, .tableDurable, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused: break
+        }
+    }
+
+    private func applied(_ commands: [AppliedCommand], upTo slot: Slot) {
+        step(.applied(upTo: slot))
+        let isLeader = status.leads != nil
+        for command in commands {
+            if let changes = command.changes { requests.append(.keysChanged(changes)) }
+            if command.session == .none {
+                // A leader's own entry has advanced the log's time.
+                if command.outcome != .done { expiry.removalApplied() }
+                retryPostponed()
+                timing.requestIteration()
+            } else {
+                sessions.applied(command)
+                onAnswer(.applied(command, isLeader: isLeader))
+            }
+        }
+    }
+
+    // MARK: The end of an iteration
+
+    /// False if a message has changed only a deadline since `earlier`, as most heartbeats do. Call it before `takeRequests`, because the
+    /// requests may set deadlines too.
+    func needsIteration(since earlier: GroupStatus) -> Bool {
+        status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || log.hasBatch || proposals.hasWork || reads.hasWaiting
+            || reads.hasGathered
+    }
+
+    func endIteration() {
+        if reads.hasPostponed, status.leads == nil { retryPostponed() }
+        if let ballot = status.leads, status.level >= .replicatedSettings {
+            expiry.tick(under: ballot) { group.configuration.map { Electorate($0.members) } }
+        }
+        if !log.isCommitting { proposeGathered() }
+        if timing.now >= status.deadline {
+            watchClocks()
+            step(.ticked(random: timing.random(), mayCampaign: mayStand))
+        }
+        while let next = reads.nextReady(handedUpTo: feed.handedUpTo, leads: status.leads) { act(on: next) }
+        if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
+        handOverReads()
+        log.commit(afterFlushing: network)
+    }
+
+    private var mayStand: Bool {
+        let preferredPeer = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
+        return elections.mayStand(isLeader: status.leads != nil, preferredPeer: preferredPeer, at: timing.now)
+    }
+
+    /// Call this before relying on a lease or on the table's staleness.
+    private func watchClocks() {
+        let count = leases.pauseCount(timing)
+        guard count != pauseCount else { return }
+        pauseCount = count
+        expiry.pauseNoticed()
+        step(.pauseNoticed)
+    }
+
+    @discardableResult func step(_ input: Input) -> [Notice] {
         if status.isQuiescent { leases.remove(&group) }
         let output = group.step(input, at: timing.now)
         if output.status.isQuiescent { leases.add(group) }
-        elections.changed(from: status.isCandidate, to: output.status.isCandidate)
-        if let leader = output.status.leader {
-            ledAt = timing.now
-            if leader != status.leader { elections.elected(leader, at: ledAt) }
-        }
+        elections.changed(from: status, to: output.status, timing)
         status = output.status
-        knownReadStatus = nil
+        cachedReadStatus = nil
         if let write = output.write {
-            if gathered == nil { gathered = write } else { gathered?.merge(write) }
+            log.add(write)
             timing.requestIteration()
         }
-        for envelope in output.messages { send(withClock(envelope)) }
+        for envelope in output.messages { network.send(expiry.addingClock(to: envelope), shard: shard.id) }
         if !output.apply.isEmpty { feed.add(output.apply, at: timing.now) }
-        // A leader's clients wait for it.
+        // A leader's clients wait for the table.
         if status.leads != nil { feedTable() }
         for request in output.reads { serve(request) }
         if let need = output.snapshotWanted { requests.append(.snapshot(need)) }
         for notice in output.notices {
-            if case .handsOver = notice { elections.handsOver(at: timing.now) }
+            if case .handsOver = notice { elections.limiter.handsOver(at: timing.now) }
             requests.append(.notice(notice))
         }
         if proposals.hasWork || reads.hasWaiting { timing.requestIteration() }
@@ -398,85 +398,33 @@ final class Replica {
 
     private func feedTable() {
         let entries = feed.take()
-        guard let last = entries.last else { return }
-        // A snapshot may have come while they waited: the table drops what it has already.
-        handedUpTo = max(handedUpTo, last.slot)
-        table.apply(entries)
+        if !entries.isEmpty { table.apply(entries) }
     }
 
     /// A follower acknowledges after its own commit. It waits for the table in two cases only: until a start has rolled the table forward,
-    /// since the replica may not become a candidate before, and while the table has as much to do as it may have.
+    /// since the replica may not become a candidate before, and while the table's backlog is at its limit.
     ///
-    /// A leader waits for the table, whose outcomes its clients get. It waits for its own commit only where that may make something chosen,
-    /// or holds up what is to be applied or written next.
+    /// A leader waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose a slot,
+    /// or delays the next apply or write.
     var awaited: AwaitedCompletions {
         guard status.leads != nil else {
             return AwaitedCompletions(commits: true, applied: !status.isRolledForward || status.hasApplyBacklog)
         }
-        let isNext = gathered != nil || proposals.hasWork
+        let isNext = log.hasBatch || proposals.hasWork
         return AwaitedCompletions(
-            commits: isNext || status.choosesWithOwnWrite || handedUpTo < status.chosenUpTo, applied: true)
+            commits: isNext || status.choosesWithOwnWrite || feed.handedUpTo < status.chosenUpTo, applied: true)
     }
 
-    // MARK: The log
-
-    /// Who falls silent for so long is not waited for any more.
-    private static let followerTimeout = TimeSpan.milliseconds(30_000)
-
-    /// The table is durable up to `slot`. Others will want the log from `neededSlots` on.
-    func compact(durable slot: Slot, neededSlots: [Slot]) {
-        let now = timing.now
-        let followers = group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + Self.followerTimeout } ?? false }
-        // To a new leader nothing is acknowledged that somebody lacks who waits for a snapshot.
-        let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
-        let upTo = compaction.upTo(durable: slot, chosen: status.chosenUpTo, needed: needed, hasRoom: hasRoom)
-        compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
-        ledger.compact(upTo: compactedUpTo, durableUpTo: slot)
-    }
-
-    /// Rows for a peer; or, where it lacks more than a snapshot would be, word that they are not to be had.
+    /// Reads rows for a peer. If a snapshot is cheaper, the peer is told that the rows have been compacted.
     private func serve(_ request: LogRequest) {
         // A peer that awaits a snapshot would not take the log from a witness, if this replica failed.
-        guard !group.hasWitnesses else { return readLedger(request) }
-        switch catchUpCost.choice(from: request.from, through: status.chosenUpTo) {
-        case .log: readLedger(request)
-        case .logWhileWeighing:
-            requests.append(.weighing(atLeast: request.from))
-            readLedger(request)
+        guard !group.hasWitnesses else { return log.read(request) }
+        switch log.catchUpCost.choice(from: request.from, through: status.chosenUpTo) {
+        case .log: log.read(request)
+        case .logUntilSizeIsKnown:
+            requests.append(.snapshotSize(atLeast: request.from))
+            log.read(request)
         case .snapshot: step(.ledgerRead(request, LogRows(entries: [], compactedUpTo: request.from)))
         }
-    }
-
-    private func readLedger(_ request: LogRequest) {
-        ledgerReadToken += 1
-        ledgerReads[ledgerReadToken] = request
-        ledger.read(LedgerRead(token: ledgerReadToken, from: request.from, through: request.through, byteLimit: messageBytesMax))
-    }
-
-    // MARK: Reads
-
-    /// Leadership is checked after the table has been read: a lease that still holds, or else a quorum that followed this
-    /// ballot after the read had arrived.
-    private func finish(_ read: ReadQueue.Read, _ outcome: Outcome) {
-        guard let ballot = read.ballot else {
-            if let staleness = readStatus.staleness(at: timing.now), staleness <= stalenessMax {
-                answer(.read(read.reader, outcome))
-            } else {
-                answer(.readStale(read.reader))
-            }
-            return
-        }
-        if status.leads == ballot, readStatus.leaseHolds(at: timing.now) {
-            answer(.read(read.reader, outcome))
-        } else {
-            reads.confirm(read, outcome)
-        }
-    }
-
-    private var readStatus: ReadStatus {
-        if let knownReadStatus { return knownReadStatus }
-        let status = group.readStatus
-        knownReadStatus = status
-        return status
     }
 }

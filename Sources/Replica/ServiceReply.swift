@@ -5,6 +5,8 @@ package enum ServiceReply: Hashable, Sendable {
     case outcome(Outcome)
     case failed(ServiceFailure)
 
+    var outcome: Outcome? { if case .outcome(let outcome) = self { outcome } else { nil } }
+
     /// The answer to `Query.transfers`; nil if there is none. No keys have moved in a group that can't answer that query yet.
     package var transfers: KeyTransfers? {
         switch self {

@@ -12,7 +12,7 @@ extension ShardLimits {
         admits(encodedByteCount: proposal.count) && (level >= .third || !SessionCommand.hasLongKey(proposal))
     }
 
-    /// The commands that remove these expired keys. Without keys there is one, which only says the time.
+    /// The commands that remove these expired keys. Without keys there is one, which only logs the time.
     func removals(of keys: [[UInt8]], at time: UInt64) -> [[UInt8]] {
         // A long first key needs feature level 3. The empty key can precede it, since only what has expired is removed.
         let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
@@ -20,16 +20,5 @@ extension ShardLimits {
         let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time).bytes
         guard keys.count > 1, !admits(encodedByteCount: command.count) else { return [command] }
         return removals(of: Array(keys[..<(keys.count / 2)]), at: time) + removals(of: Array(keys[(keys.count / 2)...]), at: time)
-    }
-}
-
-extension Replica {
-    /// Says in the command how large its answer may be. A node with a table gets the answer from there, so no message has to carry it.
-    /// The effects of a script answer with its reply. Under a lower limit, their commands would do something else than the script has seen.
-    func addAnswerLimit(to command: inout [UInt8], for origin: NodeID, isEffects: Bool) {
-        guard status.level >= .third, SessionCommand.needsAnswerLimit(command) else { return }
-        let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        let limit = hasTable || isEffects ? StateMachine.answerBytesMax : limits.remoteAnswerBytesMax
-        SessionCommand.add(answerBytesMax: UInt32(clamping: limit), to: &command)
     }
 }

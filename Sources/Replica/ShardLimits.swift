@@ -14,7 +14,7 @@ package struct ShardLimits: Hashable, Sendable {
     /// Commands of this node's clients that wait for an answer. This is below the number that a session may hold.
     package var writesMax = 8000
     package var queriesMax = 16384
-    /// Procedures that wait for their turn at the leader.
+    /// Procedures that wait to run at the leader.
     package var proceduresMax = 1024
     /// Elements of a collection that are read at once while keys move to another shard.
     package var movedElementsMax = 4096

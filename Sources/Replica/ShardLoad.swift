@@ -1,6 +1,6 @@
 package import Paxos
 
-/// The lengths of one shard's queues on one node. Each queue has a limit, and all are empty when nobody waits for anything.
+/// The lengths of one shard's queues on one node. Each queue has a limit, and all are empty while the shard is idle.
 package struct ShardLoad: Hashable, Sendable {
     package var proposals: Int = 0
     package var proposalBytes: Int = 0

@@ -6,7 +6,7 @@ package struct ShardReport: Hashable, Sendable {
         case leader, follower
         /// The group is bootstrapping; `awaited` names the members that are missing.
         case bootstrapping = "unborn"
-        /// The group knows another incarnation of this node, or does without it. This one does not vote.
+        /// The membership has another incarnation of this node, or none. This replica does not vote.
         case notMember = "stranger"
     }
 
@@ -22,7 +22,7 @@ package struct ShardReport: Hashable, Sendable {
     package let lastSlot: Slot
     /// To compare with another replica's hash at the same slot; nil until the first one is due.
     package let tableHash: TableHash?
-    /// Tables that differ while no quorum has the same, as far as this replica knows.
+    /// Tables that differ while no hash has a quorum, as far as this replica knows.
     package let dispute: TableDispute?
     package let configurationNumber: UInt64
     package let members: [Configuration.Member]
@@ -33,17 +33,17 @@ package struct ShardReport: Hashable, Sendable {
     package let holdsLease: Bool
     package let isQuiescent: Bool
     package let isHandingOver: Bool
-    /// The group does without this node, as far as the replica has heard.
+    /// The group does not need this node, as far as the replica knows.
     package let isDispensable: Bool
     /// Nil if nothing bounds the age of the table.
     package let staleness: TimeSpan?
-    /// The log has forgotten its rows up to here, or soon will.
+    /// The log has deleted its rows up to here, or soon will.
     package let compactedUpTo: Slot
     /// Whether this replica's own disk has room.
     package let hasRoom: Bool
     /// Nil if the replica awaits no snapshot.
     package let fetching: SnapshotFetch.Progress?
-    /// The last snapshot that was made or named here since the process started.
+    /// The last snapshot that was made or offered here since the process started.
     package let newestSnapshot: SnapshotOffer?
     /// What a leader knows about the other replicas.
     package let peers: [PeerProgress]
@@ -52,7 +52,7 @@ package struct ShardReport: Hashable, Sendable {
     /// Keys that a leader sends to other shards.
     package let keyMoves: [KeyMoveProgress]
 
-    init(_ replica: Replica, _ snapshots: SnapshotExchange, _ votes: TableHashVotes, _ keyMoves: [KeyMoveProgress], at now: Instant) {
+    init(_ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress], at now: Instant) {
         self.keyMoves = keyMoves
         replica.updateLease()
         let group = replica.group
@@ -70,8 +70,8 @@ package struct ShardReport: Hashable, Sendable {
         chosenUpTo = group.chosenUpTo
         appliedUpTo = group.appliedUpTo
         lastSlot = group.lastSlot
-        tableHash = replica.tableHash
-        dispute = (group.leads == nil ? nil : votes.dispute) ?? snapshots.dispute
+        tableHash = hashes.newest
+        dispute = hashes.dispute ?? snapshots.dispute
         configurationNumber = group.configuration?.number ?? 0
         members = group.configuration?.members ?? []
         isConfigurationPending = group.isConfigurationPending
@@ -81,8 +81,8 @@ package struct ShardReport: Hashable, Sendable {
         isHandingOver = group.isHandingOver
         isDispensable = group.isDispensable
         staleness = group.staleness(at: now)
-        compactedUpTo = replica.compactedUpTo
-        hasRoom = replica.hasRoom
+        compactedUpTo = replica.log.compactedUpTo
+        hasRoom = replica.log.hasRoom
         let isAwaiting = group.awaitsSnapshot != nil
         fetching = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
         newestSnapshot = snapshots.newest
@@ -90,4 +90,17 @@ package struct ShardReport: Hashable, Sendable {
         level = group.level
         alpha = group.settings.alpha
     }
+}
+
+/// A problem with tables or snapshots that an operator should know of. The group's own notices are separate.
+package enum ShardProblem: Hashable, Sendable {
+    /// A node's table differs from those of a quorum.
+    case differs(NodeID, at: Slot)
+    /// Tables differ, and no hash has a quorum.
+    case disputed(TableDispute)
+    /// Other replicas had other rows at the slot of a snapshot of this replica's table.
+    case snapshotContradicted(Slot, byQuorum: Bool)
+    case snapshotRefused(Slot, String)
+    /// A node needs a snapshot, and its program can't read those of this node.
+    case tooOldForSnapshot(NodeID)
 }

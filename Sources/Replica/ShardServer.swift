@@ -1,86 +1,37 @@
-internal import DequeModule
 package import KeyValue
 package import Paxos
-package import Sharding
+import Sharding
 
 /// One shard on one node: its replica, and the client that finds the leader for this node's clients. Confined to one thread: all calls to
 /// it, and all its calls to its ports, are made there.
 package final class ShardServer: CommandExecutor {
-    package struct Settings: Hashable, Sendable {
-        package let shard: ShardDescription
-        package let node: NodeID
-        /// All nodes of the cluster.
-        package let nodes: [NodeID]
-        package let cluster: ClusterSettings
-        package let group: Paxos.Settings
-        package let limits: ShardLimits
-        /// The shards that get keys from this one.
-        package let receivers: [ShardDescription]
-        /// The keys that the shard has before it is split. Nil for a group that serves any key.
-        package let firstRange: KeyRange?
-
-        package init(
-            shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings, group: Paxos.Settings = Paxos.Settings(),
-            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], firstRange: KeyRange? = nil
-        ) {
-            self.firstRange = firstRange
-            self.receivers = receivers
-            self.shard = shard
-            self.node = node
-            self.nodes = nodes
-            self.cluster = cluster
-            self.group = group
-            self.limits = limits
-        }
-
-        var firstMembers: [NodeID] { shard.nodes ?? nodes }
-        /// The other nodes, those that should have full replicas first.
-        package var peers: [NodeID] {
-            (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + otherNodes).filter { $0 != node }
-        }
-        /// The nodes that are not to have a replica.
-        var otherNodes: [NodeID] { shard.nodes.map { members in nodes.filter { !members.contains($0) } } ?? [] }
-    }
-
-    /// Where clients accept no table older than this, idle leaders send as many heartbeats as others.
+    /// If the staleness bound is below this, idle leaders send as many heartbeats as busy ones.
     private static let stalenessOfIdle = TimeSpan.milliseconds(1000)
 
     package private(set) var settings: Settings
-    let replica: Replica
-    /// The ledger decides this, not the cluster file.
-    let isWitness: Bool
-    let clients: any ClientPort
+    private let replica: Replica
+    private let clients: any ClientPort
+    private let loopback: Loopback
+    private let timing: any TimingPort
+    private var timer: WakeTimer = WakeTimer()
+    /// The client or the replica is handling input. A command that arrives now comes from one of their completions.
+    private var isHandlingInput: Bool = false
+    private let levelGate: FeatureLevelGate
     private let procedurePort: (any ProcedurePort)?
     /// Nil before the first procedure that this node has to carry out.
     private var procedures: ProcedureQueue?
-    private(set) var turns: BlockedClients?
-    /// This node's clients want to know of changes.
-    private var reportsChanges = false
-    private var isReporting = false
-    /// Nodes that do not apply the shard's log.
-    private var watchers = ChangeWatchers()
-    private(set) lazy var senders = makeSenders()
-    private var claim: RangeClaim?
+    /// Nil before the first blocked client.
+    private var blockedClients: BlockedClients?
     private lazy var watches: WatchRequests = WatchRequests(
         execute: { [weak self] in self?.execute($0, isLocal: false, completion: $1) }, deliver: { [weak self] in self?.answer($0) })
-    private(set) var nodesWithStreams: [NodeID] = []
-    let snapshots: SnapshotExchange
-    var hashVotes = TableHashVotes()
-    /// The nodes that asked for a hash of the rows, in the order in which the table answers.
-    var rowsHashAskers: Deque<NodeID> = []
-    /// Nodes that were refused a snapshot because their program can't read it. Each is reported once.
-    var refusedReaders: Set<NodeID> = []
-    /// Nodes that have asked for rows which the log had to give up for its size.
-    var overtakenPeers: Set<NodeID> = []
-    let loopback: Loopback
-    let timing: any TimingPort
-    /// The client or the replica is handling something. A command that arrives now was issued by one of their completions.
-    private var isAtWork = false
-    private var localReadCount: Int = 0
-    private let early: EarlyCommands
-    private var handingOver: [(completion: () -> Void, deadline: Instant)] = []
-    /// The deadline last passed to `TimingPort.wake`. If the real one moves later, the wake-up comes early and sets it again.
-    private var armedAt: Instant?
+    /// This node's clients want to know of changed keys.
+    private var reportsChanges: Bool = false
+    private let publisher: ChangePublisher
+    private lazy var senders: KeySenders = makeSenders()
+    private var claim: RangeClaim?
+    private let snapshots: SnapshotExchange
+    private let hashes: TableHashExchange
+    private var handovers: [(completion: () -> Void, deadline: Instant)] = []
 
     /// Called for elections, and for what the replica waits for.
     package var onNotice: (Notice) -> Void = { _ in }
@@ -104,37 +55,35 @@ package final class ShardServer: CommandExecutor {
         client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
         procedurePort = procedures
-        isWitness = recovered.identity.incarnation.isWitness
-        early = EarlyCommands(timing: timing, waitingMax: settings.limits.writesMax, timeMax: settings.cluster.requestTimeout)
+        levelGate = FeatureLevelGate(timing: timing, waitingMax: settings.limits.writesMax, timeMax: settings.cluster.requestTimeout)
         self.settings = settings
         self.timing = timing
-        let shard = settings.shard.id
-        let loopback = Loopback(node: settings.node, shard: shard, network: network, timing: timing)
+        let loopback = Loopback(node: settings.node, shard: settings.shard.id, network: network, timing: timing)
         self.loopback = loopback
         var groupSettings = settings.group
         groupSettings.leasedReads = settings.cluster.reads == .lease
         if settings.cluster.stalenessMax < Self.stalenessOfIdle { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
         replica = Replica(
-            group: Group(
+            Group(
                 state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.firstMembers,
                 otherNodes: settings.otherNodes, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
                 ticket: leases?.ticket(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
                 at: timing.now),
-            compactedUpTo: recovered.compactedUpTo, stalenessMax: settings.cluster.stalenessMax, limits: settings.limits, ledger: ledger,
-            table: table, timing: timing, elections: elections, leases: leases ?? SharedLeases(process: 0),
-            send: { network.send($0, shard: shard) }, flush: { network.flush() }, answer: { loopback.answer?($0) })
+            settings: settings, compactedUpTo: recovered.compactedUpTo, ledger: ledger, table: table, network: network, timing: timing,
+            elections: elections, leases: leases ?? SharedLeases(process: 0))
         clients = makeClient(settings, timing) { loopback.send($0, to: $1) }
-        self.snapshots = SnapshotExchange(
-            node: settings.node, others: settings.peers, supportedLevel: settings.group.supportedLevel, isWitness: isWitness,
-            port: snapshots, timing: timing,
-            send: { loopback.send($0, to: $1) })
-        loopback.answer = { [unowned self] in if !watches.takes($0) { answer($0) } }
-        clients.onChanges = { [unowned self] in onChanges($0) }
-        self.snapshots.electorate = { [unowned self] in
-            replica.status.level >= .replicatedSettings ? replica.tableElectorate : nil
-        }
+        publisher = ChangePublisher(table: table, loopback: loopback)
+        hashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
+        self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
-        claim = settings.firstRange.map(makeClaim)
+        replica.onAnswer = { [unowned self] in if !watches.takes($0) { answer($0) } }
+        clients.onChanges = { [unowned self] in onChanges($0) }
+        if let range = settings.firstRange {
+            claim = RangeClaim(KeyBounds(range), isAwaited: settings.shard.source != nil, replica) { [unowned self] in
+                execute(.query(.transfers), isLocal: false, completion: $0)
+            }
+            claim?.peers = settings.peers
+        }
         timing.requestIteration()
     }
 
@@ -144,15 +93,16 @@ package final class ShardServer: CommandExecutor {
 
     // MARK: Input
 
-    /// Takes up other nodes, another placement or other receivers. Limits and timing have to stay the same.
+    /// Switches to other nodes, another placement or other receivers. Limits and timing have to stay the same.
     package func use(_ next: Settings) {
         let areReceiversNew = next.receivers.map(\.keys) != settings.receivers.map(\.keys)
         settings = next
         clients.peers = next.peers
-        snapshots.others = next.peers
+        snapshots.peers = next.peers
+        claim?.peers = next.peers
         replica.use(firstMembers: next.firstMembers, otherNodes: next.otherNodes, preferredLeader: next.shard.preferredLeader)
         if areReceiversNew {
-            // The new senders go on from what the log says, like those of a new leader.
+            // The new senders resume from the log, like those of a new leader.
             senders.followLeader(nil)
             senders = makeSenders()
         }
@@ -161,34 +111,34 @@ package final class ShardServer: CommandExecutor {
     }
 
     package func received(_ envelope: Envelope) {
-        isAtWork = true
-        defer { isAtWork = false }
+        isHandlingInput = true
+        defer { isHandlingInput = false }
         let earlier = replica.status
         replica.received(envelope)
-        let needsTurn = replica.needsTurn(since: earlier) || armedAt.map { replica.status.deadline < $0 } ?? true
+        let needsIteration = replica.needsIteration(since: earlier) || timer.wouldMiss(replica.status.deadline)
         carryOutRequests()
-        if needsTurn { timing.requestIteration() }
+        if needsIteration { timing.requestIteration() }
     }
 
     /// `nodes` are those with which this node has streams in both directions. Called at each change.
     package func streamsChanged(with nodes: [NodeID]) {
-        nodesWithStreams = nodes
-        replica.streamsChanged(with: nodes)
-        carryOutRequests()
-        timing.requestIteration()
+        claim?.connectedNodes = nodes
+        step(.streamsChanged(with: nodes))
     }
 
-    /// The node's heartbeats do not stand for those of the group any more.
-    package func endQuiescence() {
-        replica.wake()
+    /// The node's heartbeats no longer replace those of the group.
+    package func endQuiescence() { step(.wakeWanted) }
+
+    private func step(_ input: Input) {
+        replica.step(input)
         carryOutRequests()
         timing.requestIteration()
     }
 
     package func received(_ message: ServiceMessage, from node: NodeID) {
-        let wasAtWork = isAtWork
-        isAtWork = true
-        defer { isAtWork = wasAtWork }
+        let wasHandlingInput = isHandlingInput
+        isHandlingInput = true
+        defer { isHandlingInput = wasHandlingInput }
         switch message {
         case .propose(let session, let sequence, let previous, let command):
             // A command that can't be decoded would stop every replica that applies it.
@@ -196,87 +146,75 @@ package final class ShardServer: CommandExecutor {
                 return loopback.send(.refused(session: session, sequence: sequence, .notLeader(nil)), to: node)
             }
             if SessionCommand.isProcedure(command) {
-                queueOfProcedures?.take(from: node, previous: previous, command)
+                procedureQueue?.take(from: node, previous: previous, command)
             } else {
                 replica.propose(from: node, session: session, sequence: sequence, previous: previous, command: command)
             }
         case .query(let token, .collection(let command)) where command.operation == .awaitTurn:
-            queueOfTurns.take(token, from: node, command)
-            followInterest()
+            blockedClientQueue.take(token, from: node, command)
+            updateChangeReporting()
         case .query(let token, .collection(let command)) where command.operation == .leaveTurn:
-            turns?.leave(node, command.numbers.first ?? 0)
+            blockedClients?.leave(node, command.numbers.first ?? 0)
             loopback.send(.answer(token: token, .done), to: node)
         case .query(let token, .modifiedSlots) where replica.status.level == .first:
             // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
-            loopback.send(
-                .queryRefused(token: token, .notLeader(replica.status.leads == nil ? replica.status.leader?.rawValue : nil)), to: node)
+            loopback.send(.queryRefused(token: token, replica.notLeader), to: node)
         case .query(let token, let query):
             let id = QueryID(node: node, token: token)
             if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: id) }
-            replica.read(query, for: .client(id))
+            replica.read(query, for: id)
         case .outcome, .refused, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
-        case .noReplica: replica.hasNoReplica(node)
+        case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
-        case .changesWanted: watch(for: node)
-        case .snapshotWanted(let request) where request.isOfWitness: sendLogStart(atLeast: Slot(request.atLeast), to: node)
-        case .snapshotWanted(let request) where request.supportedLevel < settings.group.supportedLevel.rawValue:
-            refuseSnapshot(to: node)
+        case .changesWanted: subscribe(node)
         case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshots.received(message, from: node)
-        case .tableHash(let slot, let hash, let isCopy): vote(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node)
-        case .rowsHashWanted(let slot): hashRows(at: Slot(slot), for: node)
+        case .tableHash(let slot, let hash, let isCopy):
+            hashes.received(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node, report: onProblem)
+        case .rowsHashWanted(let slot): hashes.hashRows(at: Slot(slot), for: node)
         }
     }
 
     package func completed(_ event: StorageEvent) {
-        isAtWork = true
-        defer { isAtWork = false }
+        isHandlingInput = true
+        defer { isHandlingInput = false }
         // This comes before the group learns of it, since the group may want the next snapshot at once.
         if case .snapshotInstalled = event { snapshots.endFetch() }
         replica.completed(event)
         carryOutRequests()
         switch event {
-        case .snapshotOffered(let offer): snapshots.offered(offer)
-        case .snapshotRead(let piece, let chunk): snapshots.read(piece, chunk)
-        case .snapshotStored(let slot, let upTo): snapshots.stored(slot: slot, upTo: upTo)
-        case .snapshotRefused(let slot, let text):
-            onProblem(.snapshotRefused(slot, text))
-            snapshots.refused()
-        case .rowsHashed(let hash): tellRows(hash)
-        case .tableDurable(let slot): replica.compact(durable: slot, neededSlots: snapshots.neededSlots)
-        case .ledgerCommitted, .ledgerEntries, .applied, .hashed, .answers, .pendingQueries, .expiry, .roomChanged,
-            .snapshotInstalled:
-            break
+        case .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused: snapshots.completed(event)
+        case .hashed(let hash): hashes.hashed(hash)
+        case .rowsHashed(let hash): hashes.rowsHashed(hash)
+        case .tableDurable(let slot):
+            replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots, of: replica.group, at: timing.now)
+        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .expiry, .roomChanged, .snapshotInstalled: break
         }
         deliverLocal()
         timing.requestIteration()
     }
 
     package func woke() {
-        armedAt = nil
-        isAtWork = true
+        timer.fired()
+        isHandlingInput = true
         clients.tick()
-        turns?.tick()
+        blockedClients?.tick()
         senders.tick()
-        if snapshots.isFetchInVain {
-            replica.snapshotNotFound()
-            if replica.group.awaitsSnapshot == nil { snapshots.endFetch() }
-        }
         snapshots.tick()
-        if let dispute = hashVotes.tick(at: timing.now), replica.status.leads != nil { onProblem(.disputed(dispute)) }
+        hashes.tick(report: onProblem)
         endIteration()
     }
 
     package func endIteration() {
-        isAtWork = true
-        defer { isAtWork = false }
+        isHandlingInput = true
+        defer { isHandlingInput = false }
         clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
         senders.followLeader(replica.status.leads)
         replica.proposals.throttle(senders.throttledKeys)
         procedures?.tick()
-        turns?.followLeader()
-        claim?.follow(replica.status)
-        followInterest()
-        for (command, completion) in early.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
+        blockedClients?.followLeader()
+        claim?.tick()
+        updateChangeReporting()
+        for (command, completion) in levelGate.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
         snapshots.leads(replica.status.leads != nil)
         deliverLocal()
         replica.endIteration()
@@ -286,20 +224,19 @@ package final class ShardServer: CommandExecutor {
         arm()
     }
 
-    func carryOutRequests() {
+    private func carryOutRequests() {
         for request in replica.takeRequests() {
             switch request {
             case .notice(let notice):
                 if case .leads = notice { for node in settings.otherNodes { loopback.send(.leads, to: node) } }
-                if case .logTooLarge(let node, _) = notice { overtakenPeers.insert(node) }
+                if case .logTooLarge(let node, _) = notice { snapshots.logOvertook(node) }
                 onNotice(notice)
-            case .snapshot(let need): snapshots.wanted(need, leader: replica.status.leader)
-            case .weighing(let slot): snapshots.weigh(atLeast: slot)
-            case .tellHash(let hash): tell(hash)
+            case .snapshot(let need): snapshots.wanted(need)
+            case .snapshotSize(let slot): snapshots.requestSize(atLeast: slot)
             case .keysChanged(let changes):
-                turns?.changed(changes)
+                blockedClients?.changed(changes)
                 senders.changed(changes)
-                for (message, node) in watchers.tell(changes, at: timing.now) { loopback.send(message, to: node) }
+                publisher.publish(changes, at: timing.now)
                 onChanges(changes)
             }
         }
@@ -312,71 +249,54 @@ package final class ShardServer: CommandExecutor {
 
     private func arm() {
         let deadline = min(
-            replica.status.deadline, replica.expiryDeadline, early.deadline, clients.deadline, turns?.deadline ?? .distantFuture,
-            senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashVotes.deadline,
-            procedures?.deadline ?? .distantFuture,
-            handingOver.first?.deadline ?? .distantFuture)
-        guard armedAt.map({ deadline < $0 }) ?? true else { return }
-        armedAt = deadline
-        timing.wake(at: deadline)
+            replica.status.deadline, replica.expiry.deadline(under: replica.status.leads), levelGate.deadline, clients.deadline,
+            blockedClients?.deadline ?? .distantFuture,
+            senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashes.deadline,
+            procedures?.deadline ?? .distantFuture, handovers.first?.deadline ?? .distantFuture)
+        timer.arm(at: deadline, timing)
     }
 
     // MARK: Commands
 
-    /// A witness has no table, and nobody tells a replica without a place how old its table is. The leader's answer is newer in any case.
+    /// A witness has no table, and a non-member gets no heartbeats that bound its staleness. The leader's answer is newer in any case.
     package var forwardsLocalReads: Bool {
-        isWitness || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
+        replica.isWitness || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
     }
 
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         // An older leader would end the stream at a command that it does not know.
-        if !isLocal, early.keeps(command, replica.status) {
-            early.take(command, completion: completion)
+        if !isLocal, levelGate.holds(command, replica.status) {
+            levelGate.take(command, completion: completion)
             return timing.requestIteration()
         }
         if case .query(let query) = command, isLocal, !forwardsLocalReads {
-            replica.read(query, for: localReader(completion))
+            replica.readLocally(query, completion: completion)
         } else {
             clients.execute(command, completion: completion)
         }
         // The table reads for some clients while the event loop still takes requests of others.
-        if loopback.count >= ReadQueue.handedOverAtOnce, !isAtWork { deliverLocal() }
-        // It has a deadline, also where nothing could be sent.
+        if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocal() }
+        // The command has a deadline, even if it could not be sent.
         timing.requestIteration()
     }
 
-    private var queueOfTurns: BlockedClients {
-        if let turns { return turns }
-        let queue = BlockedClients(
-            timing: timing, leads: { [unowned self] in replica.status.leads != nil },
-            read: { [unowned self] query, completion in
-                execute(.query(query), isLocal: true) {
-                    if case .outcome(let outcome) = $0 { completion(outcome) } else { completion(nil) }
-                }
-            },
-            answer: { [unowned self] node, token, outcome in
-                let refusal = Refusal.notLeader(replica.status.leader?.rawValue)
-                loopback.send(outcome.map { .answer(token: token, $0) } ?? .queryRefused(token: token, refusal), to: node)
-            })
-        turns = queue
+    private var blockedClientQueue: BlockedClients {
+        if let blockedClients { return blockedClients }
+        let queue = BlockedClients(replica, loopback: loopback) { [unowned self] query, completion in
+            execute(.query(query), isLocal: true) { completion($0.outcome) }
+        }
+        blockedClients = queue
         return queue
     }
 
     /// Nil if this node can't carry out procedures.
-    private var queueOfProcedures: ProcedureQueue? {
-        if let procedures { return procedures }
-        guard let procedurePort else { return nil }
-        let queue = ProcedureQueue(
-            port: procedurePort, replica: replica, waitingMax: settings.limits.proceduresMax,
-            holdTimeMax: TimeSpan(nanoseconds: settings.cluster.requestTimeout.nanoseconds / 2),
-            refuse: { [loopback] in loopback.send(.refused(session: $1, sequence: $2, $3), to: $0) },
-            read: { [weak self] query, completion in
-                guard let self else { return completion(nil) }
-                let reader = localReader { if case .outcome(let outcome) = $0 { completion(outcome) } else { completion(nil) } }
-                replica.readAtLogTime(query, for: reader)
-            })
-        procedures = queue
-        return queue
+    private var procedureQueue: ProcedureQueue? {
+        if procedures == nil, let procedurePort {
+            procedures = ProcedureQueue(
+                port: procedurePort, replica: replica, waitingMax: settings.limits.proceduresMax,
+                holdTimeMax: settings.cluster.requestTimeout / 2)
+        }
+        return procedures
     }
 
     private func answer(_ answer: ReplicaAnswer) {
@@ -389,28 +309,13 @@ package final class ShardServer: CommandExecutor {
             loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
         case .refused(let origin, let session, let sequence, let refusal):
             loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
-        case .read(.client(let id), let outcome) where id.node == settings.node:
+        case .read(let id, let outcome) where id.node == settings.node:
             clients.received(.answer(token: id.token, outcome), from: id.node)
-        case .read(.client(let id), let outcome): loopback.send(message(answering: id.token, outcome), to: id.node)
-        case .readRefused(.client(let id), let refusal):
+        case .read(let id, let outcome): loopback.send(message(answering: id.token, outcome), to: id.node)
+        case .readRefused(let id, let refusal):
             let message = ServiceMessage.queryRefused(token: id.token, refusal)
             if id.node == settings.node { clients.received(message, from: id.node) } else { loopback.send(message, to: id.node) }
-        case .read(let reader, let outcome): completeLocal(reader, .outcome(outcome))
-        case .readRefused(let reader, _):
-            completeLocal(reader, .failed(.busy("shard \(settings.shard.name) has too many reads waiting; try again")))
-        case .readStale(let reader): completeLocal(reader, .failed(staleFailure))
         }
-    }
-
-    private func localReader(_ completion: @escaping (ServiceReply) -> Void) -> Reader {
-        localReadCount += 1
-        return .local(completion)
-    }
-
-    private func completeLocal(_ reader: Reader, _ reply: ServiceReply) {
-        guard case .local(let completion) = reader else { return }
-        localReadCount -= 1
-        completion(reply)
     }
 
     private func message(answering token: UInt64, _ outcome: Outcome) -> ServiceMessage {
@@ -419,53 +324,120 @@ package final class ShardServer: CommandExecutor {
             ? .answer(token: token, outcome) : .answerTooLarge(token: token, byteCount: UInt64(byteCount))
     }
 
-    private var staleFailure: ServiceFailure {
-        let bound = Int(settings.cluster.stalenessMax.milliseconds)
-        let age = replica.group.staleness(at: timing.now).map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
-        return .stale("this datacenter's copy of \(settings.shard.name) \(age); the bound is \(bound) ms: READWRITE asks the leader")
-    }
+    // MARK: Changed keys
 
     package func reportChanges(_ isWanted: Bool) {
         reportsChanges = isWanted
-        followInterest()
+        updateChangeReporting()
         // A quiescent witness has no other reason to wake, and has to ask a peer for the changes.
-        if isWitness { timing.requestIteration() }
+        if replica.isWitness { timing.requestIteration() }
     }
 
     /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.
-    private func watch(for node: NodeID) {
+    private func subscribe(_ node: NodeID) {
         guard appliesCommands else { return }
-        let isNew = watchers.add(node, firstNumber: timing.random(), at: timing.now)
-        followInterest()
-        guard isNew else { return watchers.answer(to: node).map { loopback.send($0, to: node) } ?? () }
-        execute(.query(.exists(keys: [])), isLocal: true) { [unowned self] _ in
-            if let message = watchers.answer(to: node) { loopback.send(message, to: node) }
+        let isNew = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
+        updateChangeReporting()
+        guard isNew else { return publisher.confirmSubscription(of: node) }
+        execute(.query(.exists(keys: [])), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
+    }
+
+    private var appliesCommands: Bool { replica.status.isMember && !replica.isWitness }
+
+    private func updateChangeReporting() {
+        clients.watchChanges(reportsChanges && !appliesCommands)
+        publisher.updateTable(isNeededLocally: reportsChanges || blockedClients?.isNeeded ?? false || senders.needsChanges)
+    }
+
+    // MARK: Moving keys
+
+    private func makeSenders() -> KeySenders {
+        func makeSender(_ receiver: ShardDescription) -> KeySender {
+            let access = KeySender.Access(
+                write: { [unowned self] mutation, completion in
+                    execute(.mutation(mutation), isLocal: false) { [weak self] reply in
+                        // Blocked clients have to move to the new shard, and no change of a key would wake them.
+                        if case .transfer(.handOver) = mutation { self?.blockedClients?.changed(nil) }
+                        completion(reply)
+                    }
+                },
+                read: { [unowned self] query, completion in
+                    // The table has to report changes from here on.
+                    updateChangeReporting()
+                    execute(.query(query), isLocal: true, completion: completion)
+                },
+                receiver: { [unowned self] command, completion in
+                    guard let other = shard(receiver.id) else { return completion(.failed(.unavailable("there is no such shard"))) }
+                    other.execute(command, isLocal: false, completion: completion)
+                }, time: { [unowned self] in replica.expiry.time ?? 0 })
+            return KeySender(
+                receiver, access, timing, limits: settings.limits,
+                holdMax: settings.cluster.requestTimeout / 4, electionTimeout: replica.group.settings.electionTimeout)
+        }
+        return KeySenders(settings.receivers.map(makeSender), hasKeys: settings.shard.source == nil, timing) { [unowned self] in
+            execute(.query(.transfers), isLocal: false, completion: $0)
         }
     }
 
-    private var appliesCommands: Bool { replica.status.isMember && !isWitness }
+    // MARK: Administration
 
-    func followInterest() {
-        clients.watchChanges(reportsChanges && !appliesCommands)
-        let isWanted = reportsChanges || turns?.isNeeded ?? false || !watchers.isEmpty || senders.needsChanges
-        guard isWanted != isReporting else { return }
-        isReporting = isWanted
-        replica.reportChanges(isWanted)
+    package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+        let name = settings.shard.name
+        let tooMany = AdministrationReply.busy("\(name) is making or reading other snapshots; try again")
+        switch task {
+        case .makeSnapshot:
+            let none = AdministrationReply.unavailable(
+                "this node's replica of \(name) has no table to copy, or one that others contradict: look with decree status, and ask another node"
+            )
+            let isTaken = snapshots.makeSnapshot { completion($0.map(AdministrationReply.snapshot) ?? none) }
+            if !isTaken { completion(tooMany) }
+        case .readSnapshot(let slot, let offset):
+            let gone = AdministrationReply.error("the snapshot at slot \(slot) is not kept any more: make a new one")
+            let isTaken = snapshots.readSnapshot(slot: slot, offset: offset) { completion($0.map { .bytes($0.bytes) } ?? gone) }
+            if !isTaken { completion(tooMany) }
+        case .replace(let node): completion(changeMembers(.replacementWanted(node)))
+        case .setMembers(let nodes): completion(changeMembers(.membersWanted(nodes)))
+        case .trust(let node):
+            if let dispute = report.dispute {
+                hashes.trust(node, in: dispute, completion: completion)
+            } else {
+                completion(.error("this node knows of no tables of \(name) that differ: look with decree status"))
+            }
+        case .giveKeys(let receiver): completion(giveKeys(to: receiver))
+        }
+        timing.requestIteration()
     }
 
-    // MARK: Handing over
+    private func giveKeys(to receiver: ShardID) -> AdministrationReply {
+        guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
+        guard replica.status.level >= .third else { return AdministrationReply(.levelIsTooLow) }
+        defer { updateChangeReporting() }
+        return senders.start(receiver)
+    }
+
+    private func changeMembers(_ input: Input) -> AdministrationReply {
+        guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
+        defer { carryOutRequests() }
+        for notice in replica.step(input) {
+            switch notice {
+            case .replacement(_, .refused(let refusal)), .membersWanted(_, let refusal?): return AdministrationReply(refusal)
+            default: break
+            }
+        }
+        return .done
+    }
 
     /// Hands leadership over if this replica leads. Calls `completion` once it does not lead any more, or after a timeout.
     package func handOver(completion: @escaping () -> Void) {
-        replica.handOver()
+        replica.step(.handoverWanted)
         carryOutRequests()
-        handingOver.append((completion, timing.now + replica.group.settings.handoverTimeout))
+        handovers.append((completion, timing.now + replica.group.settings.handoverTimeout))
         timing.requestIteration()
     }
 
     private func finishHandover() {
-        while let current = handingOver.first, replica.status.leads == nil || timing.now >= current.deadline {
-            handingOver.removeFirst()
+        while let current = handovers.first, replica.status.leads == nil || timing.now >= current.deadline {
+            handovers.removeFirst()
             current.completion()
         }
     }
@@ -475,12 +447,13 @@ package final class ShardServer: CommandExecutor {
     /// Identifies the group. It is the same on every member for as long as the group exists, and 0 before the group is bootstrapped.
     package var genesisChecksum: UInt64 { replica.group.genesisChecksum }
 
-    package var report: ShardReport { ShardReport(replica, snapshots, hashVotes, senders.progress, at: timing.now) }
+    package var report: ShardReport { ShardReport(replica, snapshots, hashes, senders.progress, at: timing.now) }
 
     package var load: ShardLoad {
         ShardLoad(
-            proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.readCount,
-            ledgerReads: replica.ledgerReadCount, writes: clients.writeCount, queries: clients.queryCount, localReads: localReadCount,
-            handovers: handingOver.count, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
+            proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,
+            ledgerReads: replica.log.readCount, writes: clients.writeCount, queries: clients.queryCount,
+            localReads: replica.reads.localCount,
+            handovers: handovers.count, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
     }
 }

@@ -25,7 +25,7 @@ package final class SharedLeases: Sendable {
         state = Mutex(State(leases: NodeLeases(process: process, settings: settings)))
     }
 
-    /// The numbers in the output are the shards' places in the cluster file.
+    /// The numbers in the output are the shards' ordinals.
     package func tick(_ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { state in
             state.watch(clocks)
@@ -42,7 +42,7 @@ package final class SharedLeases: Sendable {
     func remove(_ group: inout Group) { state.withLock { $0.leases.remove(&group) } }
     func update(_ group: inout Group) { state.withLock { $0.leases.update(&group) } }
 
-    /// How many pauses of the machine have been noticed. A quiescent replica looks too rarely to tell a pause from drift by itself.
+    /// How many pauses of the machine have been noticed. A quiescent replica reads the clocks too rarely to tell a pause from drift by itself.
     func pauseCount(_ clocks: any Clocks) -> Int {
         state.withLock { state in
             state.watch(clocks)

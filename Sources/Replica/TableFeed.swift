@@ -1,14 +1,16 @@
 package import Paxos
 
-/// Chosen entries on their way to a follower's table. The table takes many at a time, since each handover wakes its thread.
+/// Chosen entries on their way to a follower's table. The table takes many at a time, since each call wakes its thread.
 package struct TableFeed {
     private var entries: [SlottedEntry] = []
     private var since = Instant.zero
+    /// The table has been given all slots up to here.
+    private(set) var handedUpTo: Slot
 
     static let entriesMax = 64
     static let wait = TimeSpan.milliseconds(10)
 
-    package init() {}
+    package init(handedUpTo: Slot = .none) { self.handedUpTo = handedUpTo }
 
     package mutating func add(_ more: [SlottedEntry], at now: Instant) {
         if entries.isEmpty { since = now }
@@ -21,7 +23,11 @@ package struct TableFeed {
     package func isDue(at now: Instant) -> Bool { entries.count >= Self.entriesMax || !entries.isEmpty && now - since >= Self.wait }
 
     package mutating func take() -> [SlottedEntry] {
+        // A snapshot may have overtaken these entries. The table then skips them.
+        if let last = entries.last { advance(to: last.slot) }
         defer { entries = [] }
         return entries
     }
+
+    mutating func advance(to slot: Slot) { handedUpTo = max(handedUpTo, slot) }
 }

@@ -4,7 +4,7 @@ internal import KeyValue
 ///
 /// The versions are read like any other query, in the order of arrival: a node of release 0.2.0 sends the client's next reads along.
 final class WatchRequests {
-    /// The keys of the reads that are under way, once for each time that a request has come.
+    /// The keys of the reads that are under way, once for each copy of a request.
     private var reading: [QueryID: [[[UInt8]]]] = [:]
     /// Carries out a command like one of this node's clients.
     private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
@@ -17,18 +17,18 @@ final class WatchRequests {
 
     func expect(_ keys: [[UInt8]], for id: QueryID) { reading[id, default: []].append(keys) }
 
-    /// Returns true if the answer is to a `WATCH` that needs the log. It is delivered later then.
+    /// Returns true if the answer is to a `WATCH` that needs the log. This type then delivers it later.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         guard !reading.isEmpty else { return false }
         switch answer {
-        case .read(.client(let id), let outcome):
+        case .read(let id, let outcome):
             guard let keys = takeKeys(of: id), case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else {
                 return false
             }
             complete(found, of: keys, for: id)
             return true
-        case .readRefused(.client(let id), _): _ = takeKeys(of: id)
-        case .applied, .refused, .read(.local, _), .readRefused(.local, _), .readStale: break
+        case .readRefused(let id, _): _ = takeKeys(of: id)
+        case .applied, .refused: break
         }
         return false
     }
@@ -46,10 +46,10 @@ final class WatchRequests {
             case .outcome(.integers(let given)) where given.count == absent.count:
                 var versions = found
                 for (index, version) in zip(absent, given) { versions[index] = version }
-                deliver(.read(.client(id), .integers(versions)))
-            case .outcome(let outcome): deliver(.read(.client(id), outcome))
-            case .failed(.unavailable), .failed(.indeterminate): deliver(.readRefused(.client(id), .notLeader(nil)))
-            case .failed: deliver(.readRefused(.client(id), .busy))
+                deliver(.read(id, .integers(versions)))
+            case .outcome(let outcome): deliver(.read(id, outcome))
+            case .failed(.unavailable), .failed(.indeterminate): deliver(.readRefused(id, .notLeader(nil)))
+            case .failed: deliver(.readRefused(id, .busy))
             }
         }
     }

@@ -8,20 +8,30 @@ package enum AdministrationRequest: Hashable, Sendable {
     case makeSnapshot(shard: String)
     /// Reads a piece of a finished snapshot; answered by `bytes`, which are empty at the end.
     case readSnapshot(shard: String, slot: UInt64, offset: UInt64)
-    /// Gives a node's place in the group to its newest known incarnation; answered by `done` once the change is proposed.
+    /// Replaces a member with its node's newest known incarnation; answered by `done` once the change is proposed.
     case replace(shard: String, node: String)
-    /// Declares the table of `node` right, where tables differ and no quorum has the same; answered by `done` once the log says so.
+    /// Declares the table of `node` right, where tables differ and no hash has a quorum; answered by `done` once the log says so.
     case trust(shard: String, node: String)
     /// Changes which nodes have replicas of a shard; answered by `done` while the leader works on it, and once it is done.
     case setMembers(shard: String, nodes: [String])
-    /// Makes an empty replica on this node. It waits until the group takes it in.
+    /// Makes an empty replica on this node. It waits until the group adds it.
     case addReplica(shard: String, isWitness: Bool = false)
-    /// Deletes this node's replica, if the group does without it.
+    /// Deletes this node's replica, if the group does not need it.
     case removeReplica(shard: String)
-    /// Moves the keys of a shard there from the one that has had them. Answered by `done` once they are there, and by `progress` until then.
+    /// Moves the keys of a shard from its source. Answered by `done` once they have moved, and by `progress` until then.
     case takeKeys(shard: String)
     /// Concerns the whole node.
     case node(NodeRequest)
+}
+
+/// A request of an operator that the node answers away from its event loops.
+package enum NodeRequest: Hashable, Sendable {
+    /// Answered by `done` before the node starts again, if it has to.
+    case takeClusterFile(text: String)
+    /// The arguments of `DECREE MAP`.
+    case map([String])
+    /// Answered by `bytes`: the key that halves this node's replica of the shard.
+    case middle(shard: String)
 }
 
 /// What an operator can change of a node while it runs. Each completion is called once, on the caller's thread.
@@ -37,11 +47,9 @@ extension Router {
         switch request {
         case .makeSnapshot(let shard): administer(shard, .makeSnapshot, completion)
         case .readSnapshot(let shard, let slot, let offset): administer(shard, .readSnapshot(slot: Slot(slot), offset: offset), completion)
-        case .replace(let shard, let name): administer(shard, ShardTask.replace, of: name, completion)
-        case .trust(let shard, let name): administer(shard, ShardTask.trust, of: name, completion)
-        case .setMembers(let shard, let names):
-            guard let nodes = nodes(names, completion) else { return }
-            administer(shard, .setMembers(nodes), completion)
+        case .replace(let shard, let name): withNodes([name], completion) { administer(shard, .replace($0[0]), completion) }
+        case .trust(let shard, let name): withNodes([name], completion) { administer(shard, .trust($0[0]), completion) }
+        case .setMembers(let shard, let names): withNodes(names, completion) { administer(shard, .setMembers($0), completion) }
         case .takeKeys(let shard):
             withOrdinal(of: shard, completion) { ordinal in
                 let id = group(ordinal).id
@@ -57,25 +65,13 @@ extension Router {
         }
     }
 
-    /// Ascending, each once. Nil if one is unknown; then the request has its answer.
-    private func nodes(_ names: [String], _ completion: (AdministrationReply) -> Void) -> [NodeID]? {
-        var nodes: Set<NodeID> = []
-        for name in names {
-            guard let node = cluster.node(named: name) else {
-                let names = cluster.nodes.map(\.name).joined(separator: ", ")
-                completion(.error("there is no node of that name: the nodes are \(names)"))
-                return nil
-            }
-            nodes.insert(node.id)
+    /// Passes the nodes to `body`, ascending and each once.
+    private func withNodes(_ names: [String], _ completion: (AdministrationReply) -> Void, _ body: ([NodeID]) -> Void) {
+        let nodes = names.compactMap { cluster.node(named: $0)?.id }
+        guard nodes.count == names.count else {
+            return completion(.error("there is no node of that name: the nodes are \(cluster.nodes.map(\.name).joined(separator: ", "))"))
         }
-        return nodes.sorted()
-    }
-
-    private func administer(
-        _ shard: String, _ task: (NodeID) -> ShardTask, of name: String, _ completion: @escaping (AdministrationReply) -> Void
-    ) {
-        guard let node = nodes([name], completion)?.first else { return }
-        administer(shard, task(node), completion)
+        body(Set(nodes).sorted())
     }
 
     private func withOrdinal(of name: String, _ completion: (AdministrationReply) -> Void, _ body: (Int) -> Void) {

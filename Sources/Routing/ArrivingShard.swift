@@ -3,11 +3,11 @@ import Paxos
 import Replica
 import Sharding
 
-/// A shard whose keys other shards have until they are moved (docs/protocol.md, "Moving keys"). This node does not know when that happens.
+/// A shard whose sources serve its keys until the keys have moved (docs/protocol.md, "Moving keys"). This node does not know when that happens.
 final class ArrivingShard: CommandExecutor {
     private let own: () -> any CommandExecutor
     private let route: KeyRoute
-    /// For reads of this node's own replicas, which may be behind. To ask the leader instead could show a later read something older.
+    /// For reads of this node's own replicas, which may be behind. If these asked the leader, a later local read could return older data.
     private let localRoute: KeyRoute
 
     /// `holders` are the shard itself, its source, that one's source, and so on. Commands for its keys have gone to `earlier` so far.

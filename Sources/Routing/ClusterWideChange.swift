@@ -5,8 +5,7 @@ import Sharding
 
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.
 ///
-/// A new shard has to get the change only if its source has handed the keys over by the time that the source has the change. Otherwise the copy brings the
-/// change along.
+/// A new shard needs the change only if its source had handed the keys over before it applied the change. Otherwise the copy includes it.
 final class ClusterWideChange {
     private let mutation: Mutation
     private let cluster: ClusterDescription
@@ -17,7 +16,7 @@ final class ClusterWideChange {
     private var replies: [ServiceReply] = []
     private var openCount: Int = 0
 
-    /// A hand-over is waited for until `timeMax` has passed.
+    /// The change waits at most `timeMax` for a hand-over.
     init(
         _ mutation: Mutation, cluster: ClusterDescription, timeMax: TimeSpan, clock: RouterClock,
         executor: @escaping (ShardID) -> any CommandExecutor, completion: @escaping (ServiceReply) -> Void
@@ -30,20 +29,20 @@ final class ClusterWideChange {
         deadline = clock.now() + timeMax
     }
 
-    func begin() { begin(in: cluster.shards.filter { $0.source == nil }, mayHaveIt: false) }
+    func begin() { begin(in: cluster.shards.filter { $0.source == nil }, mayBeApplied: false) }
 
-    /// `mayHaveIt`: the source has carried the change out, and it may have come along with the keys.
-    private func begin(in shards: [ShardDescription], mayHaveIt: Bool) {
+    /// `mayBeApplied`: the source has applied the change, so the copied keys may include it.
+    private func begin(in shards: [ShardDescription], mayBeApplied: Bool) {
         openCount += shards.count
-        for shard in shards { apply(in: shard, mayHaveIt: mayHaveIt) }
+        for shard in shards { apply(in: shard, mayBeApplied: mayBeApplied) }
     }
 
-    private func apply(in shard: ShardDescription, mayHaveIt: Bool) {
-        executor(shard.id).execute(.mutation(mayHaveIt ? mutation.repeatable : mutation), isLocal: false) { [self] reply in
+    private func apply(in shard: ShardDescription, mayBeApplied: Bool) {
+        executor(shard.id).execute(.mutation(mayBeApplied ? mutation.repeatable : mutation), isLocal: false) { [self] reply in
             switch reply {
-            case .keysElsewhere: retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard, mayHaveIt: mayHaveIt) }
-            case .outcome(.failed(.noLibrary)) where mayHaveIt: findReceivers(of: shard, after: .outcome(.done))
-            // Also where the shard refuses the change: this may be the retry of one that has not reached the receivers.
+            case .keysElsewhere: retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard, mayBeApplied: mayBeApplied) }
+            case .outcome(.failed(.noLibrary)) where mayBeApplied: findReceivers(of: shard, after: .outcome(.done))
+            // This also covers a refusal, since the change may be the retry of one that has not reached the receivers.
             case .outcome: findReceivers(of: shard, after: reply)
             case .failed: end(reply)
             }
@@ -61,7 +60,7 @@ final class ClusterWideChange {
             }
             for receiver in receivers {
                 if transfers[receiver.id.rawValue]?.stage ?? .copying >= .handedOver {
-                    begin(in: [receiver], mayHaveIt: isDone)
+                    begin(in: [receiver], mayBeApplied: isDone)
                 } else if isDone, case .changeLibraries = mutation {
                     offer(to: receiver)
                 }
@@ -100,7 +99,7 @@ extension Mutation {
         }
     }
 
-    /// The same for a shard that may have got the change with its keys already.
+    /// An idempotent form, for a shard that may already have received the change with its keys.
     fileprivate var repeatable: Mutation {
         if case .changeLibraries(.load(let libraries, .append)) = self { .changeLibraries(.load(libraries, .replace)) } else { self }
     }

@@ -13,9 +13,9 @@ package protocol CommandService: AnyObject {
     /// Why keys can't be used together in one atomic command; nil if they can.
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure?
     var shardCount: Int { get }
-    /// On how many other nodes each write is durable at least when it is answered.
+    /// The least number of other nodes on which an answered write is durable.
     var replicasOfEachWrite: Int { get }
-    /// Whether the shards have to say which keys change.
+    /// Whether the shards have to report changed keys.
     func reportChanges(_ isWanted: Bool)
     /// A JSON document that describes the node, its replicas and its peers, as the node sees them.
     func statusJSON(completion: @escaping (String) -> Void)

@@ -3,10 +3,10 @@ import KeyValue
 import Paxos
 import Replica
 
-/// The way to keys that move to a new shard (docs/protocol.md, "Moving keys"). It sends commands only to a shard that has said that it serves the keys.
+/// Routes commands for keys that move to a new shard (docs/protocol.md, "Moving keys"). It sends commands only to a shard that has said that it serves the keys.
 ///
-/// It asks the new shard and all that have had the keys before at once, so it needs none but the one that serves them. A shard that has handed the keys
-/// over refuses commands, and nothing has happened then. These wait until all others under way have their answers, and later ones wait behind them.
+/// It asks the new shard and all its sources at once, so only the shard that serves the keys has to be available. A shard that has handed the keys
+/// over refuses commands without effect. Refused commands wait for the answers to all commands in flight, and later commands wait behind them.
 final class KeyRoute {
     /// A shard that serves the keys, and its transfers when it said so.
     private struct Location: Equatable {
@@ -25,13 +25,13 @@ final class KeyRoute {
 
     private struct Holder {
         let executor: () -> any CommandExecutor
-        /// A question is under way, or has just been answered.
+        /// A query is in flight, or has just been answered.
         var isAsked: Bool = false
         /// Its last answer during the present search.
         var answer: ServiceReply?
     }
 
-    /// A former shard that has not answered for so long is asked again. It may have handed the keys over, and have failed since.
+    /// A former shard that has not answered for this long is asked again. It may have handed the keys over, and have failed since.
     private static let trustTime: TimeSpan = .milliseconds(1000)
 
     private let name: String
@@ -39,7 +39,7 @@ final class KeyRoute {
     private let isLocal: Bool
     private let clock: RouterClock
     private let timeMax: TimeSpan
-    /// The new shard, its source, and so on. Keys never move back, so those behind one that has served the keys are dropped.
+    /// The new shard, its source, and so on. Keys never move back, so the sources of a shard that has served the keys are dropped.
     private var holders: [Holder]
     /// The holder that has had the keys from the beginning.
     private let origin: Int
@@ -48,12 +48,12 @@ final class KeyRoute {
     /// Ascending by number.
     private var waiting: Deque<Request> = []
     private var lastNumber: UInt64 = 0
-    /// Commands at a former shard.
-    private var underWay: Int = 0
+    /// The number of commands in flight at a former shard.
+    private var inFlightCount: Int = 0
     private var isHeld: Bool = false
     private var isProceeding: Bool = false
 
-    /// With `isLocal` it goes by this node's own replicas. A command that no shard takes is refused after `timeMax`.
+    /// With `isLocal` it asks this node's own replicas. A command that no shard takes is refused after `timeMax`.
     init(name: String, firstKey: [UInt8], isLocal: Bool, timeMax: TimeSpan, clock: RouterClock, holders: [() -> any CommandExecutor]) {
         self.name = name
         self.firstKey = firstKey
@@ -73,7 +73,7 @@ final class KeyRoute {
     /// The shards that may serve the keys, now or later.
     var candidates: [any CommandExecutor] { holders.map { $0.executor() } }
 
-    private var isIdle: Bool { waiting.isEmpty && underWay == 0 && !isHeld }
+    private var isIdle: Bool { waiting.isEmpty && inFlightCount == 0 && !isHeld }
 
     /// Commands for these keys have taken another route so far. Those that are still on it come first.
     func follow(_ earlier: KeyRoute) {
@@ -97,7 +97,7 @@ final class KeyRoute {
         proceed()
     }
 
-    /// A shard may answer before its `execute` returns. The loop takes up what follows from that.
+    /// A shard may answer before its `execute` returns. The loop handles that answer without recursion.
     private func proceed() {
         guard !isProceeding else { return }
         isProceeding = true
@@ -105,7 +105,7 @@ final class KeyRoute {
         while !isHeld, !waiting.isEmpty {
             if let location {
                 send(waiting.removeFirst(), to: location)
-            } else if underWay > 0 {
+            } else if inFlightCount > 0 {
                 return
             } else if hasArrived {
                 let request = waiting.removeFirst()
@@ -123,12 +123,12 @@ final class KeyRoute {
     private func send(_ request: Request, to location: Location) {
         // No transfer has changed since the refusal, so it was about other keys: a script may use any.
         guard request.refusedAt != location else { return request.completion(.keysElsewhere) }
-        underWay += 1
+        inFlightCount += 1
         holders[location.holder].executor().execute(request.command, isLocal: isLocal) { [self] in answered(request, $0, at: location) }
     }
 
     private func answered(_ request: Request, _ reply: ServiceReply, at asked: Location) {
-        underWay -= 1
+        inFlightCount -= 1
         switch reply {
         case .keysElsewhere, .failed(.unavailable), .failed(.indeterminate), .failed(.stale): location = nil
         case .outcome: trustedUntil = clock.now() + Self.trustTime
@@ -165,12 +165,12 @@ final class KeyRoute {
         holders.removeLast(holders.count - found.holder - 1)
         holders[found.holder].isAsked = false
         endSearch()
-        location = underWay == 0 && !hasArrived ? found : nil
+        location = inFlightCount == 0 && !hasArrived ? found : nil
         trustedUntil = clock.now() + Self.trustTime
     }
 
     private func missed(_ holder: Int, _ reply: ServiceReply) {
-        guard location == nil, underWay == 0, let first = waiting.first else { return holders[holder].isAsked = false }
+        guard location == nil, inFlightCount == 0, let first = waiting.first else { return holders[holder].isAsked = false }
         holders[holder].answer = reply
         let now = clock.now()
         if holders.allSatisfy({ $0.answer != nil }) { refuseWaiting(at: now) }

@@ -10,9 +10,8 @@ package final class RemoteShard {
     private let network: any NetworkPort
     private let timing: any TimingPort
     private let clients: ShardClients
-    /// The deadline last passed to `TimingPort.wake`.
-    private var armedAt: Instant?
-    /// The node that was last known to lead. Nil before this node has heard of any leader.
+    private var timer: WakeTimer = WakeTimer()
+    /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
     /// Called for changed keys, if `reportChanges` has asked for it. Nil if any key may have changed.
     package var onChanges: (KeyChanges?) -> Void = { _ in }
@@ -34,7 +33,7 @@ package final class RemoteShard {
 
     package func received(_ message: ServiceMessage, from node: NodeID) {
         let shard = settings.shard.id
-        // It names no leader: two nodes without a replica could send a client to and fro.
+        // It names no leader: two nodes without a replica could redirect a client in a loop.
         let refusal = Refusal.notLeader(nil)
         switch message {
         case .propose(let session, let sequence, _, _):
@@ -60,17 +59,12 @@ package final class RemoteShard {
     }
 
     package func woke() {
-        armedAt = nil
+        timer.fired()
         clients.tick()
         endIteration()
     }
 
-    package func endIteration() {
-        let deadline = clients.deadline
-        guard armedAt.map({ deadline < $0 }) ?? true else { return }
-        armedAt = deadline
-        timing.wake(at: deadline)
-    }
+    package func endIteration() { timer.arm(at: clients.deadline, timing) }
 
     package var load: ShardLoad { ShardLoad(of: clients) }
 }

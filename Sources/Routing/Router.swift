@@ -29,17 +29,17 @@ package protocol NodeDescriber: AnyObject {
 /// its executors.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
-    /// In the order of `cluster.shards`. Some get their keys from another one.
-    private(set) var shards: [any CommandExecutor] = []
-    /// The same, each by itself.
+    /// In the order of `cluster.shards`. A shard that comes from a split is wrapped in an `ArrivingShard`.
+    private var shards: [any CommandExecutor] = []
+    /// The shards without those wrappers.
     private var plainShards: [ShardID: any CommandExecutor] = [:]
-    /// The group of the cluster's map. No key leads there: only operators reach it.
+    /// The group of the cluster's map. It owns no keys, so only operators reach it.
     package var map: (any CommandExecutor)?
     private let clock: RouterClock
-    /// Nil where a node's replicas stay as they are.
+    /// Nil if the node can't add or remove replicas.
     package weak var host: (any NodeHost)?
     private var reportsChanges = false
-    let random: () -> UInt64
+    private let random: () -> UInt64
     private let describer: any NodeDescriber
 
     package init(
@@ -53,14 +53,14 @@ package final class Router: CommandService {
         use(cluster, shards: shards)
     }
 
-    /// Routes by a cluster that has all shards so far, and perhaps new ones. Commands that are under way keep their order.
+    /// Switches to a cluster that has all current shards, and perhaps new ones. Commands in flight keep their order.
     package func use(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
         invariant(next.shards.count == executors.count && !executors.isEmpty, "every shard of the cluster has an executor")
         var routed = Dictionary(uniqueKeysWithValues: zip(cluster.shards.map(\.id), shards))
         for (shard, executor) in zip(next.shards, executors) where routed[shard.id] == nil {
             plainShards[shard.id] = executor
             if reportsChanges { executor.reportChanges(true) }
-            // Each shard comes behind its source.
+            // Each shard is listed after its source.
             routed[shard.id] = shard.source.map { arriving(shard, of: next, earlier: routed[$0] as? ArrivingShard) } ?? executor
         }
         cluster = next
@@ -82,10 +82,10 @@ package final class Router: CommandService {
         return executor
     }
 
-    /// A shard by itself, also if another one still has its keys.
+    /// Reaches the shard directly, even if its source still serves its keys.
     package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { plainShards[id] }
 
-    /// The groups are the shards, and behind them the map.
+    /// The shards have the first ordinals, and the map has the last.
     package func group(_ ordinal: Int) -> ShardDescription { ordinal < shards.count ? cluster.shards[ordinal] : cluster.map }
 
     func ordinal(ofGroup name: String) -> Int? {
@@ -101,7 +101,8 @@ package final class Router: CommandService {
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
             let page = Query.scan(after: ScanCursor(rawValue: cursor).after, count: count, pattern: pattern, kind: kind, in: database)
             scan(from: ScanCursor(rawValue: cursor), page, isLocal: isLocal, completion: completion)
-        case .count(let isLocal, let database): count(isLocal: isLocal, in: database, completion: completion)
+        case .count(let isLocal, let database):
+            counts(isLocal: isLocal, in: database, failure: completion) { completion(.outcome(.integer($0.reduce(0, &+)))) }
         case .databaseSizes: databaseSizes(completion: completion)
         case .randomKey(let isLocal, let database): randomKey(isLocal: isLocal, in: database, completion: completion)
         }
@@ -192,7 +193,7 @@ package final class Router: CommandService {
         return nil
     }
 
-    /// A shard leaves out the keys that it has handed over. So for a command on all its keys, this node has to know the shards that have got them.
+    /// A shard leaves out the keys that it has handed over. So for a command on all its keys, this node has to know the shards that have received them.
     private func execute(_ command: Command, at ordinal: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         let executor = shards[ordinal]
         if case .mutation(.procedure(let procedure)) = command { return run(procedure, at: ordinal, completion: completion) }
@@ -231,83 +232,84 @@ package final class Router: CommandService {
 
 /// Requests that concern several shards.
 extension Router {
-    func execute(_ split: SplitCommand, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
-        let collector = ReplyCollector(count: split.parts.count) { completion(split.merged($0)) }
-        for (place, part) in split.parts.enumerated() {
-            shards[part.ordinal].execute(part.command, isLocal: isLocal) { collector.answer(place, $0) }
-        }
-    }
+    private typealias Completion = (ServiceReply) -> Void
 
-    func count(isLocal: Bool, in database: Database, completion: @escaping (ServiceReply) -> Void) {
-        counts(isLocal: isLocal, in: database) { counts in
-            switch counts {
-            case .success(let numbers): completion(.outcome(.integer(numbers.reduce(0, &+))))
-            case .failure(let failed): completion(failed.reply)
+    /// Sends `count` requests, and passes their replies on in order once the last one has come.
+    private func gather(_ count: Int, send: (Int, @escaping Completion) -> Void, then: @escaping ([ServiceReply]) -> Void) {
+        var (replies, missing) = ([ServiceReply?](repeating: nil, count: count), count)
+        for index in 0..<count {
+            send(index) { reply in
+                guard replies[index] == nil else { return }
+                replies[index] = reply
+                missing -= 1
+                if missing == 0 { then(replies.compactMap { $0 }) }
             }
         }
     }
 
-    /// Of this datacenter's replicas.
-    func databaseSizes(completion: @escaping (ServiceReply) -> Void) {
-        let collector = ReplyCollector(count: shards.count) { replies in
+    private func execute(_ split: SplitCommand, isLocal: Bool, completion: @escaping Completion) {
+        gather(split.parts.count) { index, done in
+            shards[split.parts[index].ordinal].execute(split.parts[index].command, isLocal: isLocal, completion: done)
+        } then: {
+            completion(split.merged($0))
+        }
+    }
+
+    /// Reads this datacenter's replicas.
+    private func databaseSizes(completion: @escaping Completion) {
+        gather(shards.count) {
+            shards[$0].execute(.query(.databaseSizes), isLocal: true, completion: $1)
+        } then: { replies in
             var sizes = [Int64](repeating: 0, count: Database.count)
             for reply in replies {
                 guard case .outcome(.integers(let numbers)) = reply, numbers.count == sizes.count else { return completion(reply) }
-                for (place, number) in numbers.enumerated() { sizes[place] &+= number ?? 0 }
+                for (index, number) in numbers.enumerated() { sizes[index] &+= number ?? 0 }
             }
             completion(.outcome(.integers(sizes)))
-        }
-        for (place, shard) in shards.enumerated() {
-            shard.execute(.query(.databaseSizes), isLocal: true) { collector.answer(place, $0) }
         }
     }
 
     /// Every key is equally likely, so the probability of a shard is proportional to its number of keys.
-    func randomKey(isLocal: Bool, in database: Database, completion: @escaping (ServiceReply) -> Void) {
-        counts(isLocal: isLocal, in: database) { [self] counts in
-            switch counts {
-            case .success(let numbers):
-                guard let ordinal = Self.drawn(from: numbers, by: random()) else { return completion(.outcome(.value(nil))) }
-                shards[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal, completion: completion)
-            case .failure(let failed): completion(failed.reply)
-            }
+    private func randomKey(isLocal: Bool, in database: Database, completion: @escaping Completion) {
+        counts(isLocal: isLocal, in: database, failure: completion) { [self] numbers in
+            guard let ordinal = Self.drawn(from: numbers, by: random()) else { return completion(.outcome(.value(nil))) }
+            shards[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal, completion: completion)
         }
     }
 
-    private struct Failed: Error { let reply: ServiceReply }
-
-    private func counts(isLocal: Bool, in database: Database, completion: @escaping (Result<[Int64], Failed>) -> Void) {
-        let collector = ReplyCollector(count: shards.count) { replies in
+    private func counts(isLocal: Bool, in database: Database, failure: @escaping Completion, success: @escaping ([Int64]) -> Void) {
+        // Every release knows `count`.
+        let question = database == .first ? Query.count : .databaseSizes
+        gather(shards.count) {
+            execute(.query(question), at: $0, isLocal: isLocal, completion: $1)
+        } then: { replies in
             var numbers: [Int64] = []
             for reply in replies {
                 switch reply {
                 case .outcome(.integer(let number)) where number >= 0: numbers.append(number)
                 case .outcome(.integers(let sizes)) where sizes.count == Database.count:
                     numbers.append(max(0, sizes[Int(database.number)] ?? 0))
-                case .failed: return completion(.failure(Failed(reply: reply)))
-                case .outcome: return completion(.failure(Failed(reply: .failed(.unavailable("a shard's answer is no count")))))
+                case .failed: return failure(reply)
+                case .outcome: return failure(.failed(.unavailable("a shard's answer is no count")))
                 }
             }
-            completion(.success(numbers))
+            success(numbers)
         }
-        // Every release knows the first question.
-        let question = database == .first ? Query.count : .databaseSizes
-        for ordinal in shards.indices { execute(.query(question), at: ordinal, isLocal: isLocal) { collector.answer(ordinal, $0) } }
     }
 
     private static func drawn(from counts: [Int64], by random: UInt64) -> Int? {
         let total = counts.reduce(0, &+)
         guard total > 0 else { return nil }
-        var place = Int64(random % UInt64(total))
+        var rest = Int64(random % UInt64(total))
         return counts.firstIndex { count in
-            place -= count
-            return place < 0
+            rest -= count
+            return rest < 0
         }
     }
 
     /// Reads one page from one shard. Shards follow each other in the order of their ranges. A cursor that no `SCAN` returned ends the
     /// scan, as in Redis.
-    func scan(from cursor: ScanCursor, _ query: Query, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    private func scan(from cursor: ScanCursor, _ query: Query, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         let ordinal = cursor.ordinal
         guard ordinal < shards.count else { return completion(.outcome(.page(next: 0, keys: []))) }
         execute(.query(query), at: ordinal, isLocal: isLocal) { [shardCount = shards.count] reply in

@@ -1,4 +1,4 @@
-/// The position of a `SCAN` over all shards, as one number that the client hands back. It holds the shard's place among the ranges, and the
+/// The position of a `SCAN` over all shards, as one number that the client hands back. It holds the shard's ordinal, and the
 /// row id after which the scan continues. 0 is both the start and the end.
 ///
 ///                     bits 48…62   bit 47   bits 37…46   bits 0…36

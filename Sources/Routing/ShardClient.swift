@@ -11,7 +11,7 @@ internal import Sharding
 final class ShardClient {
     /// The delay before a retry after a refusal.
     private static let retryDelay = TimeSpan.milliseconds(10)
-    /// For so long after a node has answered as the leader, retries go to it. It also refuses writes that follow one which it has not taken.
+    /// Retries go to a node for this long after it has answered as the leader. Even a leader refuses the writes behind one that it has not taken.
     private static let leaderMemory = TimeSpan.milliseconds(100)
     /// How long the client waits for an answer before it sends again.
     private let resendDelay: TimeSpan
@@ -20,7 +20,7 @@ final class ShardClient {
     /// The other nodes, those that should have replicas first.
     var peers: [NodeID]
     private let shardName: String
-    /// Made only once, because an overloaded shard returns it for every command.
+    /// Built only once, because an overloaded shard returns it for every command.
     private let full: ServiceFailure
     private let requestTimeout: TimeSpan
     private let limits: ShardLimits
@@ -47,7 +47,7 @@ final class ShardClient {
     /// The node that gets the messages; nil while no leader is known.
     private var leader: NodeID?
     /// The leader that this node's own replica last named.
-    private var ownView: NodeID?
+    private var leaderOfReplica: NodeID?
     /// This node's replica is not a member of the group and knows no leader, so the client asks the other nodes.
     private var isNotMember = false
     private var lastLeader: (node: NodeID, until: Instant)?
@@ -93,17 +93,17 @@ final class ShardClient {
         }
     }
 
-    init(
-        node: NodeID, peers: [NodeID], shardName: String, requestTimeout: TimeSpan, limits: ShardLimits, timing: any TimingPort,
-        resendDelay: TimeSpan, send: @escaping (ServiceMessage, NodeID) -> Void
-    ) {
-        self.node = node
-        self.resendDelay = resendDelay
-        self.peers = peers
-        self.shardName = shardName
+    /// With `isLongPolling` the leader answers only after an event, or after `ShardLimits.longPollTime`.
+    init(_ settings: ShardServer.Settings, _ timing: any TimingPort, isLongPolling: Bool, send: @escaping (ServiceMessage, NodeID) -> Void)
+    {
+        let pollTime = isLongPolling ? ShardLimits.longPollTime : .zero
+        resendDelay = pollTime + .milliseconds(1000)
+        requestTimeout = pollTime + settings.cluster.requestTimeout
+        node = settings.node
+        peers = settings.peers
+        shardName = settings.shard.name
         full = .busy("shard \(shardName) has as many commands waiting as may be; try again")
-        self.requestTimeout = requestTimeout
-        self.limits = limits
+        limits = settings.limits
         self.timing = timing
         self.send = send
         // An answer to an earlier process of this node may still arrive, so tokens start at a random number.
@@ -111,17 +111,14 @@ final class ShardClient {
     }
 
     var writeCount: Int { writes.count }
-
-    private var keepAliveInterval: TimeSpan { TimeSpan(nanoseconds: limits.sessionTimeToLive.nanoseconds / 3) }
     var queryCount: Int { queries.count }
+    private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
 
     // MARK: Commands
 
     func write(_ mutation: Mutation, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard writes.count < limits.writesMax else {
-            return completion(.failed(full))
-        }
+        guard writes.count < limits.writesMax else { return completion(.failed(full)) }
         openSessionIfNeeded()
         _ = writes.append(Write(mutation: mutation, deadline: timing.now + requestTimeout, completion: completion))
         sendRun()
@@ -129,9 +126,7 @@ final class ShardClient {
 
     func query(_ query: Query, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
-        guard queries.count < limits.queriesMax else {
-            return completion(.failed(full))
-        }
+        guard queries.count < limits.queriesMax else { return completion(.failed(full)) }
         let token = queries.append(PendingQuery(query: query, deadline: timing.now + requestTimeout, completion: completion))
         sendQuery(token)
     }
@@ -141,10 +136,8 @@ final class ShardClient {
         session = SessionID(node: node.rawValue, random: timing.random())
         isOpen = false
         restartRun()
-        _ = writes.append(
-            Write(
-                mutation: .openSession(timeToLive: UInt64(limits.sessionTimeToLive.milliseconds)), deadline: .distantFuture, completion: nil
-            ))
+        let open = Mutation.openSession(timeToLive: UInt64(limits.sessionTimeToLive.milliseconds))
+        _ = writes.append(Write(mutation: open, deadline: .distantFuture, completion: nil))
     }
 
     // MARK: Sending
@@ -152,19 +145,19 @@ final class ShardClient {
     /// This node's own replica decides who leads. If it is not a member and knows no leader, the client starts with the first peer.
     func leaderIs(_ leader: NodeID?, isNotMember: Bool) {
         self.isNotMember = isNotMember
-        guard leader != ownView || (isNotMember && self.leader == nil) else { return }
-        ownView = leader
-        turn(to: leader ?? (isNotMember ? peers.first : nil))
+        guard leader != leaderOfReplica || (isNotMember && self.leader == nil) else { return }
+        leaderOfReplica = leader
+        switchLeader(to: leader ?? (isNotMember ? peers.first : nil))
     }
 
-    private func turn(to leader: NodeID?) {
+    private func switchLeader(to leader: NodeID?) {
         guard leader != self.leader else { return }
         self.leader = leader
         window = .max
-        sendAllAgain()
+        resendAll()
     }
 
-    private func sendAllAgain(exceptBelow taken: UInt64 = 0) {
+    private func resendAll(exceptBelow taken: UInt64 = 0) {
         retryAt = nil
         restartRun()
         takenBelow = taken
@@ -266,41 +259,38 @@ final class ShardClient {
                 restartRun()
                 sendRun()
             }
-            widen()
+            growWindow()
             write.completion?(.outcome(outcome))
         }
     }
 
-    private func narrow() {
+    private func shrinkWindow() {
         guard retryAt == nil else { return }
         window = max(1, min(window, max(runNext, writes.base) - writes.base) / 2)
     }
 
-    private func widen() {
+    private func growWindow() {
         guard window < .max else { return }
         window = window < UInt64(limits.writesMax) ? window + 1 : .max
         sendRun()
     }
 
-    /// The client has left that node, and has sent everything to the next one. It has to wait for that one's answer, or it would pass the leader by.
+    /// The client has already sent everything to the next node. It has to wait for that node's answer, or it might skip the leader.
     private func isOutdated(_ refusal: Refusal, of sender: NodeID) -> Bool { isNotMember && sender != leader && refusal == .notLeader(nil) }
 
     private func refused(_ sequence: UInt64, _ refusal: Refusal, by sender: NodeID) {
         guard let write = writes[sequence] else { return }
         write.openAttempts = max(0, write.openAttempts - 1)
         guard !isOutdated(refusal, of: sender) else { return }
-        narrow()
+        shrinkWindow()
         if retryAt == nil || sequence < takenBelow { takenBelow = refusal == .busy && sender == leader ? sequence : 0 }
         switch refusal {
-        case .busy where write.completion != nil && write.openAttempts == 0:
-            writes.remove(sequence)?.completion?(.failed(.busy("shard \(shardName)'s leader has its hands full; try again")))
+        case .busy, .diskFull:
+            if write.completion != nil, write.openAttempts == 0 {
+                writes.remove(sequence)?.completion?(.failed(refusal == .busy ? leaderBusy : diskFull))
+            }
             // The leader also refuses the later commands of this run, since they build on the one that it did not take.
             retryLater()
-        case .busy: retryLater()
-        case .diskFull where write.completion != nil && write.openAttempts == 0:
-            writes.remove(sequence)?.completion?(.failed(diskFull))
-            retryLater()
-        case .diskFull: retryLater()
         case .notLeader(let hint): follow(hint.map(NodeID.init(rawValue:)))
         }
     }
@@ -308,8 +298,7 @@ final class ShardClient {
     private func queryRefused(_ token: UInt64, _ refusal: Refusal) {
         guard queries[token] != nil else { return }
         switch refusal {
-        case .busy:
-            queries.remove(token)?.completion(.failed(.busy("shard \(shardName)'s leader has its hands full; try again")))
+        case .busy: queries.remove(token)?.completion(.failed(leaderBusy))
         case .diskFull: queries.remove(token)?.completion(.failed(diskFull))
         case .notLeader(let hint):
             let hint = hint.map(NodeID.init(rawValue:))
@@ -326,7 +315,7 @@ final class ShardClient {
         let numbers = writes.numbers
         let isOnlyAttempt = writes[sequence].map { $0.openAttempts <= 1 } ?? false
         var failed: [Completion] = []
-        var again: [Write] = []
+        var retries: [Write] = []
         for number in numbers {
             guard let write = writes.remove(number) else { continue }
             if write.isOpening { continue }
@@ -334,15 +323,15 @@ final class ShardClient {
             if write.openAttempts > 0 {
                 if let completion = write.completion { failed.append(completion) }
             } else if write.completion != nil {
-                again.append(write)
+                retries.append(write)
             }
         }
         session = nil
         isOpen = false
         writes = PendingRing()
-        if !again.isEmpty {
+        if !retries.isEmpty {
             openSessionIfNeeded()
-            for write in again { _ = writes.append(write) }
+            for write in retries { _ = writes.append(write) }
             sendRun()
         }
         for completion in failed { completion(.failed(indeterminate)) }
@@ -351,6 +340,8 @@ final class ShardClient {
     private var indeterminate: ServiceFailure {
         .indeterminate("it was handed to shard \(shardName)'s leader, and no answer came: it may have happened")
     }
+
+    private var leaderBusy: ServiceFailure { .busy("shard \(shardName)'s leader has its hands full; try again") }
 
     private var overtaken: ServiceFailure {
         .busy("other commands have changed the keys of this script again and again: nothing happened")
@@ -363,10 +354,10 @@ final class ShardClient {
     // MARK: Leader changes, retries and deadlines
 
     /// While this node's replica is not a member, a run may go to the wrong node, which refuses each of its commands. The first refusal
-    /// turns the client to the leader. The others must not turn it away again: the run would go back and forth forever, and into the log
+    /// redirects the client to the leader. The others must not redirect it again: the run would go back and forth forever, and into the log
     /// each time.
     private func follow(_ hint: NodeID?) {
-        if isNotMember, let hint, hint != node { turn(to: hint) } else { retryLater() }
+        if isNotMember, let hint, hint != node { switchLeader(to: hint) } else { retryLater() }
     }
 
     private func retryLater() {
@@ -377,28 +368,24 @@ final class ShardClient {
 
     /// The next moment at which `tick` has something to do.
     var deadline: Instant {
-        var deadline = min(retryAt ?? .distantFuture, firstExpiry ?? .distantFuture)
+        var deadline = min(retryAt ?? .distantFuture, firstExpiry)
         // Includes only what `tick` acts on: a deadline that stays in the past would wake the event loop endlessly.
-        if retryAt == nil, let overdueAt { deadline = min(deadline, overdueAt) }
+        if retryAt == nil { deadline = min(deadline, overdueAt) }
         if isOpen, writes.isEmpty { deadline = min(deadline, lastSentAt + keepAliveInterval) }
         return deadline
     }
 
     /// When the answer to the oldest write or query that was sent is overdue.
-    private var overdueAt: Instant? {
-        guard leader != nil else { return nil }
+    private var overdueAt: Instant {
+        guard leader != nil else { return .distantFuture }
         let write = writes[writes.base].flatMap { $0.openAttempts > 0 ? $0.sentAt + resendDelay : nil }
         let query = queries[queries.base].flatMap { $0.isSent ? $0.sentAt + resendDelay : nil }
-        guard let write, let query else { return write ?? query }
-        return min(write, query)
+        return min(write ?? .distantFuture, query ?? .distantFuture)
     }
 
     /// Deadlines ascend with the numbers, except for the session's own commands, which have none.
-    private var firstExpiry: Instant? {
-        let write = firstWaiting.flatMap { writes[$0]?.deadline }
-        let query = queries[queries.base]?.deadline
-        guard let write, let query else { return write ?? query }
-        return min(write, query)
+    private var firstExpiry: Instant {
+        min(firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture, queries[queries.base]?.deadline ?? .distantFuture)
     }
 
     private var firstWaiting: UInt64? {
@@ -416,11 +403,11 @@ final class ShardClient {
         if let retryAt, now >= retryAt {
             let before = leader
             if isNotMember { leader = lastLeader.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer }
-            sendAllAgain(exceptBelow: leader == before ? takenBelow : 0)
-        } else if retryAt == nil, let overdueAt, now >= overdueAt {
-            narrow()
+            resendAll(exceptBelow: leader == before ? takenBelow : 0)
+        } else if retryAt == nil, now >= overdueAt {
+            shrinkWindow()
             if isNotMember { leader = nextPeer }
-            sendAllAgain()
+            resendAll()
         }
         if isOpen, writes.isEmpty, now >= lastSentAt + keepAliveInterval {
             _ = writes.append(Write(mutation: .keepSession, deadline: .distantFuture, completion: nil))
@@ -429,8 +416,8 @@ final class ShardClient {
     }
 
     private var nextPeer: NodeID? {
-        guard let leader, let place = peers.firstIndex(of: leader) else { return peers.first }
-        return peers[(place + 1) % peers.count]
+        guard let leader, let index = peers.firstIndex(of: leader) else { return peers.first }
+        return peers[(index + 1) % peers.count]
     }
 
     private func expire(_ now: Instant) {
@@ -455,18 +442,5 @@ extension ServiceMessage {
         case .outcome, .answer, .refused(_, _, .busy), .refused(_, _, .diskFull): true
         default: false
         }
-    }
-}
-
-extension ShardClient {
-    /// `waitsLong`: the leader answers only once something has happened, or after `ShardLimits.longPollTime`.
-    convenience init(
-        _ settings: ShardServer.Settings, _ timing: any TimingPort, waitsLong: Bool, send: @escaping (ServiceMessage, NodeID) -> Void
-    ) {
-        self.init(
-            node: settings.node, peers: settings.peers, shardName: settings.shard.name,
-            requestTimeout: settings.cluster.requestTimeout + (waitsLong ? ShardLimits.longPollTime : .zero), limits: settings.limits,
-            timing: timing, resendDelay: waitsLong ? ShardLimits.longPollTime + .milliseconds(1000) : .milliseconds(1000),
-            send: send)
     }
 }

@@ -4,17 +4,17 @@ package import Replica
 
 /// This node's clients of one shard. Each has a session of its own, so that none waits for another's commands. Most nodes need only the first.
 package final class ShardClients: ClientPort {
-    /// For everything that is answered at once.
-    private let usual: ShardClient
+    /// For all commands that the leader answers at once.
+    private let main: ShardClient
     /// Nil before the first procedure.
-    private var ofProcedures: ShardClient?
-    /// For questions that may take long to answer. Nil before the first one.
-    private var ofWaiting: ShardClient?
-    private let make: (_ waitsLong: Bool) -> ShardClient
+    private var forProcedures: ShardClient?
+    /// For the long polls of blocked clients. Nil before the first one.
+    private var forLongPolls: ShardClient?
+    private let make: (_ isLongPolling: Bool) -> ShardClient
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
-    package var peers: [NodeID] { didSet { for client in [usual, ofProcedures, ofWaiting] { client?.peers = peers } } }
-    private var watch = ChangeWatch()
+    package var peers: [NodeID] { didSet { for client in [main, forProcedures, forLongPolls] { client?.peers = peers } } }
+    private var subscription = ChangeSubscription()
     package var onChanges: (KeyChanges?) -> Void = { _ in }
     private var leader: NodeID?
     private var isNotMember = false
@@ -23,49 +23,49 @@ package final class ShardClients: ClientPort {
         self.send = send
         self.timing = timing
         peers = settings.peers
-        make = { ShardClient(settings, timing, waitsLong: $0, send: send) }
-        usual = make(false)
+        make = { ShardClient(settings, timing, isLongPolling: $0, send: send) }
+        main = make(false)
     }
 
     package func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
         switch command {
-        case .mutation(.procedure(let procedure)): client(&ofProcedures).write(.procedure(procedure), completion: completion)
-        case .mutation(let mutation): usual.write(mutation, completion: completion)
+        case .mutation(.procedure(let procedure)): client(&forProcedures).write(.procedure(procedure), completion: completion)
+        case .mutation(let mutation): main.write(mutation, completion: completion)
         case .query(.collection(let question)) where question.operation == .awaitTurn || question.operation == .leaveTurn:
-            client(&ofWaiting, waitsLong: true).query(.collection(question), completion: completion)
-        case .query(let query): usual.query(query, completion: completion)
+            client(&forLongPolls, isLongPolling: true).query(.collection(question), completion: completion)
+        case .query(let query): main.query(query, completion: completion)
         }
     }
 
-    private func client(_ place: inout ShardClient?, waitsLong: Bool = false) -> ShardClient {
-        if let client = place { return client }
-        let client = make(waitsLong)
+    private func client(_ stored: inout ShardClient?, isLongPolling: Bool = false) -> ShardClient {
+        if let client = stored { return client }
+        let client = make(isLongPolling)
         client.peers = peers
         client.leaderIs(leader, isNotMember: isNotMember)
-        place = client
+        stored = client
         return client
     }
 
-    /// Each client knows its own answers.
+    /// Each client ignores the others' answers.
     package func received(_ message: ServiceMessage, from node: NodeID) {
         if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
-        usual.received(message, from: node)
-        ofProcedures?.received(message, from: node)
-        ofWaiting?.received(message, from: node)
+        main.received(message, from: node)
+        forProcedures?.received(message, from: node)
+        forLongPolls?.received(message, from: node)
     }
 
     package func leaderIs(_ leader: NodeID?, isNotMember: Bool) {
         self.leader = leader
         self.isNotMember = isNotMember
-        usual.leaderIs(leader, isNotMember: isNotMember)
-        ofProcedures?.leaderIs(leader, isNotMember: isNotMember)
-        ofWaiting?.leaderIs(leader, isNotMember: isNotMember)
+        main.leaderIs(leader, isNotMember: isNotMember)
+        forProcedures?.leaderIs(leader, isNotMember: isNotMember)
+        forLongPolls?.leaderIs(leader, isNotMember: isNotMember)
     }
 
-    package func watchChanges(_ isWanted: Bool) { watch.set(isWanted && !peers.isEmpty) }
+    package func watchChanges(_ isWanted: Bool) { subscription.set(isWanted && !peers.isEmpty) }
 
     private func receivedChanges(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID) {
-        switch watch.heard(number, changes, from: node, at: timing.now) {
+        switch subscription.received(number, changes, from: node, at: timing.now) {
         case .none: break
         case .changes(let changes): onChanges(changes)
         case .anything: onChanges(nil)
@@ -73,19 +73,19 @@ package final class ShardClients: ClientPort {
     }
 
     package func tick() {
-        if let (node, hasLost) = watch.nodeToAsk(among: peers, at: timing.now) {
+        if let (node, hasLost) = subscription.nodeToAsk(among: peers, at: timing.now) {
             send(.changesWanted, node)
             if hasLost { onChanges(nil) }
         }
-        usual.tick()
-        ofProcedures?.tick()
-        ofWaiting?.tick()
+        main.tick()
+        forProcedures?.tick()
+        forLongPolls?.tick()
     }
 
     package var deadline: Instant {
-        min(usual.deadline, ofProcedures?.deadline ?? .distantFuture, ofWaiting?.deadline ?? .distantFuture, watch.deadline)
+        min(main.deadline, forProcedures?.deadline ?? .distantFuture, forLongPolls?.deadline ?? .distantFuture, subscription.deadline)
     }
 
-    package var writeCount: Int { max(usual.writeCount, ofProcedures?.writeCount ?? 0) }
-    package var queryCount: Int { max(usual.queryCount, ofWaiting?.queryCount ?? 0) }
+    package var writeCount: Int { max(main.writeCount, forProcedures?.writeCount ?? 0) }
+    package var queryCount: Int { max(main.queryCount, forLongPolls?.queryCount ?? 0) }
 }

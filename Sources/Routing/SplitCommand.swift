@@ -64,12 +64,8 @@ struct SplitCommand {
 
     /// If a part of a mutation may have been applied, the failure of the whole is never definite.
     private func failure(_ reply: ServiceReply, among replies: [ServiceReply]) -> ServiceReply {
-        let mayHaveHappened = isMutation && replies.contains { !$0.isDefiniteFailure }
-        guard mayHaveHappened else {
-            if reply.isDefiniteFailure { return reply }
-            return .failed(.unavailable("a shard's answer does not fit the command"))
-        }
-        return .failed(.partlyApplied)
+        if isMutation, replies.contains(where: { !$0.isDefiniteFailure }) { return .failed(.partlyApplied) }
+        return reply.isDefiniteFailure ? reply : .failed(.unavailable("a shard's answer does not fit the command"))
     }
 }
 
@@ -84,25 +80,5 @@ extension ServiceReply {
         case .outcome(.failed): true
         case .outcome: false
         }
-    }
-}
-
-/// Collects the answers of several shards, and passes them on in order once the last one has come.
-final class ReplyCollector {
-    private var replies: [ServiceReply?]
-    private var missing: Int
-    private let completion: ([ServiceReply]) -> Void
-
-    init(count: Int, completion: @escaping ([ServiceReply]) -> Void) {
-        replies = Array(repeating: nil, count: count)
-        missing = count
-        self.completion = completion
-    }
-
-    func answer(_ place: Int, _ reply: ServiceReply) {
-        guard replies[place] == nil else { return }
-        replies[place] = reply
-        missing -= 1
-        if missing == 0 { completion(replies.compactMap { $0 }) }
     }
 }

@@ -41,11 +41,11 @@ struct CompactionTests {
         #expect(choice(1 << 60) == .log, "nothing is known of the rows")
         cost.read([row(bytes: 1_000), row(bytes: 1_000)])
         #expect(choice(1_000) == .log, "little is always sent as it is")
-        #expect(choice(1_000_000) == .logWhileWeighing)
+        #expect(choice(1_000_000) == .logUntilSizeIsKnown)
         cost.made(SnapshotOffer(slot: Slot(9), byteCount: 100 << 20, hash: 1))
         #expect(choice(1_000_000) == .snapshot)
         #expect(choice(150_000) == .log, "twice as much as a snapshot is still worth the log")
         #expect(choice(1 << 60) == .snapshot)
-        #expect(choice(1_000_000, from: 10) == .logWhileWeighing, "that snapshot ends before what is lacked")
+        #expect(choice(1_000_000, from: 10) == .logUntilSizeIsKnown, "that snapshot ends before what is lacked")
     }
 }

@@ -14,8 +14,8 @@ struct ProposalPacingTests {
 
     @Test func aQuorumIsNearWithTheNearestOfItsPeers() {
         var pacing = ProposalPacing()
-        pacing.heard(from: near, after: .milliseconds(1))
-        pacing.heard(from: far, after: .milliseconds(60))
+        pacing.recordRoundTrip(.milliseconds(1), to: near)
+        pacing.recordRoundTrip(.milliseconds(60), to: far)
         #expect(pacing.areNear([near, far], atLeast: 1))
         #expect(!pacing.areNear([near, far], atLeast: 2))
         #expect(!pacing.areNear([far], atLeast: 1), "the near one has not answered lately")
@@ -23,15 +23,15 @@ struct ProposalPacingTests {
 
     @Test func waitingIsNotDistance() {
         var pacing = ProposalPacing()
-        pacing.heard(from: near, after: .milliseconds(1))
-        for _ in 0..<100 { pacing.heard(from: near, after: .milliseconds(20)) }
+        pacing.recordRoundTrip(.milliseconds(1), to: near)
+        for _ in 0..<100 { pacing.recordRoundTrip(.milliseconds(20), to: near) }
         #expect(pacing.areNear([near], atLeast: 1))
     }
 
     @Test func aPeerThatMovesAwayIsFoundOut() {
         var pacing = ProposalPacing()
-        pacing.heard(from: near, after: .milliseconds(1))
-        for _ in 0...200 { pacing.heard(from: near, after: .milliseconds(20)) }
+        pacing.recordRoundTrip(.milliseconds(1), to: near)
+        for _ in 0...200 { pacing.recordRoundTrip(.milliseconds(20), to: near) }
         #expect(!pacing.areNear([near], atLeast: 1))
     }
 

@@ -13,14 +13,14 @@ struct SnapshotComparisonTests {
     }
 
     private mutating func hear(_ hash: UInt64, from node: UInt16, isCopy: Bool = false) {
-        comparison.heard(TableHash(slot: Slot(9), value: hash, isCopy: isCopy), from: NodeID(rawValue: node))
+        comparison.add(TableHash(slot: Slot(9), value: hash, isCopy: isCopy), from: NodeID(rawValue: node))
     }
 
     @Test mutating func othersAreAskedUntilAQuorumHasTheSame() {
         #expect(step() == .ask([nodes[1], nodes[2]]))
         #expect(step(at: 100) == nil)
         #expect(step(at: 200) == .ask([nodes[1], nodes[2]]))
-        comparison.heard(TableHash(slot: Slot(8), value: 5), from: nodes[1])
+        comparison.add(TableHash(slot: Slot(8), value: 5), from: nodes[1])
         #expect(step(at: 210) == nil, "what was asked for is another slot")
         hear(5, from: 3)
         #expect(step(at: 210) == .decided(.agreed))
@@ -41,7 +41,7 @@ struct SnapshotComparisonTests {
 
     @Test mutating func whereNobodyAnswersItIsGivenAwayAsItIs() {
         _ = step()
-        #expect(step(at: 1_000) == .decided(.alone))
+        #expect(step(at: 1_000) == .decided(.unverified))
         hear(6, from: 2)
         #expect(step(at: 1_000) == .decided(.disputed))
     }

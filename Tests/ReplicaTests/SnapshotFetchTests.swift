@@ -69,7 +69,7 @@ struct SnapshotFetchTests {
         _ = stored(1)
         _ = fetch.received(chunk(1), from: follower, at: now)
         now = fetch.deadline
-        #expect(now == Instant.zero + SnapshotFetch.silenceMax)
+        #expect(now == Instant.zero + SnapshotFetch.pieceTimeout)
         #expect(fetch.tick(at: now) == (2...4).map { .ask(leader, request($0)) })
         #expect(fetch.received(chunk(2), from: follower, at: now) == [], "it was left")
         #expect(fetch.received(chunk(2), from: leader, at: now) == [.store(chunk(2))])
@@ -81,7 +81,7 @@ struct SnapshotFetchTests {
         _ = stored(1)
         #expect(fetch.unavailable(from: follower, at: now) == (1...4).map { .ask(leader, request($0)) })
         for node in [leader, follower, leader] { #expect(fetch.unavailable(from: node, at: now).count == 4) }
-        #expect(fetch.unavailable(from: follower, at: now) == [.ask(leader, request(0, of: 0))], "it is nowhere: anew")
+        #expect(fetch.unavailable(from: follower, at: now) == [.ask(leader, request(0, of: 0))], "no peer has it, so the transfer restarts")
     }
 
     @Test mutating func whereNobodyHasAnythingThereIsAPause() {
@@ -98,7 +98,7 @@ struct SnapshotFetchTests {
         }
         _ = fetch.unavailable(from: follower, at: now)
         _ = fetch.unavailable(from: leader, at: now)
-        #expect(fetch.deadline <= now + SnapshotFetch.pauseMax + SnapshotFetch.makingMax)
+        #expect(fetch.deadline <= now + SnapshotFetch.pauseMax + SnapshotFetch.firstPieceTimeout)
     }
 
     @Test mutating func aPeerThatHadToMakeItFirstIsHeardLate() {

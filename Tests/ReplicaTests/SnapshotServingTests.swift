@@ -28,7 +28,7 @@ struct SnapshotServingTests {
         #expect(actions == pieces.map { .read($0) })
         #expect(serving.read(pieces[1], chunk(0), isLeader: false) == [.send(.snapshotChunk(chunk(0)), peers[1])])
         #expect(serving.needed(at: .zero) == [Slot(501), Slot(501)], "they will want the log behind it")
-        #expect(serving.needed(at: .zero + SnapshotServing.memory) == [])
+        #expect(serving.needed(at: .zero + SnapshotServing.logRetention) == [])
     }
 
     @Test mutating func whereThereIsNoneItIsSaid() {
@@ -46,7 +46,7 @@ struct SnapshotServingTests {
             for offset in 1...40 as ClosedRange<UInt64> { reads += ask(place, request(offset)).count }
         }
         #expect(reads == SnapshotServing.readsMax)
-        #expect(serving.load <= SnapshotServing.readsMax + peers.count * SnapshotServing.requestsMaxOfOne)
+        #expect(serving.load <= SnapshotServing.readsMax + peers.count * SnapshotServing.requestsPerPeerMax)
         var tokens = Array(1...UInt64(SnapshotServing.readsMax))
         var sent = 0
         while let token = tokens.popLast() {
@@ -60,7 +60,7 @@ struct SnapshotServingTests {
             }
         }
         #expect(serving.load == 0)
-        #expect(sent >= peers.count * SnapshotServing.requestsMaxOfOne)
+        #expect(sent >= peers.count * SnapshotServing.requestsPerPeerMax)
     }
 
     @Test mutating func aLeaderReadsOnePieceAtATime() {

@@ -10,7 +10,7 @@ struct TableHashVotesTests {
     private mutating func vote(
         _ node: UInt16, _ slot: UInt64, _ hash: UInt64, isCopy: Bool = false, at milliseconds: Int64 = 0
     ) -> TableHashVotes.Result {
-        votes.heard(
+        votes.add(
             TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: NodeID(rawValue: node), Electorate(voters: nodes, quorum: 2),
             at: Self.instant(milliseconds))
     }

@@ -5,7 +5,7 @@ package struct CatchUpCost: Hashable {
     /// A missing part smaller than this always comes from the log, since a snapshot costs the node that makes it something too.
     package static let logBytesMin: UInt64 = 64 << 20
 
-    /// Count and size of the rows that were read lately. Both are halved now and then, so that old rows weigh less.
+    /// Count and size of the rows that were read recently. Both are halved now and then, so that old rows weigh less.
     private var rowCount: UInt64 = 0
     private var rowBytes: UInt64 = 0
     /// The newest snapshot that has been made; nil before the first.
@@ -28,7 +28,7 @@ package struct CatchUpCost: Hashable {
         case log
         case snapshot
         /// Send the log until the size of a suitable snapshot is known.
-        case logWhileWeighing
+        case logUntilSizeIsKnown
     }
 
     /// The choice for a peer that lacks all slots from `from` to `through`.
@@ -38,7 +38,7 @@ package struct CatchUpCost: Hashable {
         let logBytes = overflows ? .max : product
         guard logBytes >= Self.logBytesMin else { return .log }
         // An older snapshot would not do, and the table may have grown since.
-        guard let newest, newest.slot >= from else { return .logWhileWeighing }
+        guard let newest, newest.slot >= from else { return .logUntilSizeIsKnown }
         return logBytes / 2 > newest.byteCount ? .snapshot : .log
     }
 }

@@ -5,19 +5,19 @@ package import Paxos
 package struct SnapshotComparison: Hashable {
     /// The time after which replicas that have not answered are asked again.
     package static let interval = TimeSpan.milliseconds(200)
-    /// How long to wait for answers. After that, a snapshot that nobody contradicts is given out as it is: its copies do not count as votes
+    /// How long to wait for answers. After that, a snapshot that no replica contradicts is served unverified: its copies do not count as votes
     /// of their own.
     package static let answerTimeout = TimeSpan.milliseconds(1000)
 
     package enum Verdict: Hashable {
-        /// A quorum had the same.
+        /// A quorum had the same rows.
         case agreed
-        /// A quorum had something else.
+        /// A quorum had other rows.
         case isWrong
-        /// Others had something else, and no quorum has the same.
+        /// Some replicas had other rows, and no hash has a quorum.
         case disputed
         /// Too few have answered.
-        case alone
+        case unverified
     }
 
     package enum Step: Hashable {
@@ -43,7 +43,7 @@ package struct SnapshotComparison: Hashable {
 
     package var deadline: Instant { min(begunAt + Self.answerTimeout, askedAt.map { $0 + Self.interval } ?? begunAt) }
 
-    package mutating func heard(_ hash: TableHash, from node: NodeID) {
+    package mutating func add(_ hash: TableHash, from node: NodeID) {
         if hash.slot == rows.slot { _ = count.add(hash, from: node) }
     }
 
@@ -51,7 +51,7 @@ package struct SnapshotComparison: Hashable {
     package mutating func step(_ electorate: Electorate, at now: Instant) -> Step? {
         if let agreed = count.agreed(electorate) { return .decided(agreed == rows.value ? .agreed : .isWrong) }
         let silent = electorate.voters.filter { node in !count.votes.contains { $0.node == node } }
-        guard !silent.isEmpty, now < begunAt + Self.answerTimeout else { return .decided(count.hasDifference ? .disputed : .alone) }
+        guard !silent.isEmpty, now < begunAt + Self.answerTimeout else { return .decided(count.hasDifference ? .disputed : .unverified) }
         guard askedAt.map({ now >= $0 + Self.interval }) ?? true else { return nil }
         askedAt = now
         return .ask(silent)

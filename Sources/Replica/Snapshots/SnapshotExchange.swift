@@ -6,49 +6,50 @@ import Paxos
 /// to its shard's thread.
 final class SnapshotExchange {
     /// The most requests of administrators that may wait for the disk.
-    static let needsMax = 8
+    static let requestsMax = 8
 
-    private let node: NodeID
-    var others: [NodeID]
+    private let replica: Replica
+    var peers: [NodeID]
     private let port: any SnapshotPort
-    private let timing: any TimingPort
-    private let send: (ServiceMessage, NodeID) -> Void
+    private let loopback: Loopback
     private var fetch: SnapshotFetch
     private var serving = SnapshotServing()
-    /// Who gets the next offers, in the order in which the port answers.
-    private var offers: Deque<OfferTaker> = []
+    /// The recipients of the next offers, in the order in which the port answers.
+    private var offers: Deque<Recipient> = []
     private var localReads: [UInt64: (SnapshotChunk?) -> Void] = [:]
     private var localToken: UInt64 = 1 << 63
-    /// The newest snapshot that was made or named.
+    /// The newest snapshot that was made or offered.
     private(set) var newest: SnapshotOffer?
     private var isLeader = false
-    /// Snapshots that nobody gets before their rows have been compared with those of other replicas.
-    private var comparisons: [(comparison: SnapshotComparison, taker: OfferTaker)] = []
-    /// The last comparison in which others had other rows, and no quorum had the same.
+    /// Snapshots that are withheld until their rows have been compared with the other replicas' rows.
+    private var comparisons: [(comparison: SnapshotComparison, recipient: Recipient)] = []
+    /// The last comparison in which the rows differed and no hash had a quorum.
     private var disputed: (dispute: TableDispute, at: Instant)?
     /// A node that lacks a snapshot keeps asking. If no new dispute arises for this long, the last one is over.
     private static let disputeMemory = TimeSpan.milliseconds(30_000)
-    /// The voters to compare with; nil while the program of some member can't compare.
-    var electorate: () -> Electorate? = { nil }
+    /// Peers whose program can't read this node's snapshots. Each is reported once.
+    private var outdatedPeers: Set<NodeID> = []
+    /// Peers that have asked for rows which the log had dropped because of its size.
+    private var overtakenPeers: Set<NodeID> = []
     var onProblem: (ShardProblem) -> Void = { _ in }
 
-    private enum OfferTaker {
+    private enum Recipient {
         case serving
-        case weighing
+        case sizing
         case local((SnapshotOffer?) -> Void)
     }
 
-    init(
-        node: NodeID, others: [NodeID], supportedLevel: FeatureLevel, isWitness: Bool, port: any SnapshotPort, timing: any TimingPort,
-        send: @escaping (ServiceMessage, NodeID) -> Void
-    ) {
-        fetch = SnapshotFetch(supportedLevel: supportedLevel, isWitness: isWitness)
-        self.node = node
-        self.others = others
+    init(_ replica: Replica, peers: [NodeID], port: any SnapshotPort, loopback: Loopback) {
+        fetch = SnapshotFetch(supportedLevel: replica.group.settings.supportedLevel, isWitness: replica.isWitness)
+        self.replica = replica
+        self.peers = peers
         self.port = port
-        self.timing = timing
-        self.send = send
+        self.loopback = loopback
     }
+
+    private var timing: any TimingPort { replica.timing }
+    /// The voters to compare with; nil while the program of some member can't compare.
+    private var electorate: Electorate? { replica.status.level >= .replicatedSettings ? replica.tableElectorate : nil }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var progress: SnapshotFetch.Progress? { fetch.progress }
@@ -59,53 +60,72 @@ final class SnapshotExchange {
     func leads(_ isLeader: Bool) { self.isLeader = isLeader }
 
     func tick() {
+        if fetch.isBackingOff {
+            replica.step(.snapshotNotFound)
+            if replica.group.awaitsSnapshot == nil { fetch.end() }
+        }
         perform(fetch.tick(at: timing.now))
         compare()
     }
 
-    // MARK: Fetching
+    // MARK: Input
 
-    func wanted(_ need: SnapshotNeed, leader: NodeID?) {
-        perform(fetch.wanted(need, others: others, leader: leader, at: timing.now))
-    }
-
-    var isFetchInVain: Bool { fetch.isInVain }
+    func wanted(_ need: SnapshotNeed) { perform(fetch.wanted(need, others: peers, leader: replica.status.leader, at: timing.now)) }
 
     func endFetch() { fetch.end() }
 
+    func logOvertook(_ peer: NodeID) { overtakenPeers.insert(peer) }
+
     func received(_ message: ServiceMessage, from node: NodeID) {
         switch message {
+        case .snapshotWanted(let request) where request.isOfWitness:
+            let start = replica.group.logStart(for: node, atLeast: Slot(request.atLeast), isLogFull: overtakenPeers.remove(node) != nil)
+            loopback.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)
+        case .snapshotWanted(let request) where request.supportedLevel < replica.group.settings.supportedLevel.rawValue:
+            // The peer gets a snapshot from a node of its own release, or after its upgrade.
+            loopback.send(.snapshotUnavailable, to: node)
+            if outdatedPeers.insert(node).inserted { onProblem(.tooOldForSnapshot(node)) }
         case .snapshotWanted(let request):
             perform(serving.wanted(request, by: node, isLeader: isLeader, at: timing.now))
         case .snapshotChunk(let chunk): perform(fetch.received(chunk, from: node, at: timing.now))
         case .snapshotUnavailable: perform(fetch.unavailable(from: node, at: timing.now))
         case .rowsHash(let slot, let hash, let isCopy):
-            for place in comparisons.indices {
-                comparisons[place].comparison.heard(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node)
+            for index in comparisons.indices {
+                comparisons[index].comparison.add(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node)
             }
             compare()
-        case .propose, .outcome, .refused, .query, .answer, .queryRefused, .answerTooLarge, .tableHash, .rowsHashWanted, .noReplica, .leads,
-            .changesWanted, .changes:
-            break
+        default: break
         }
     }
 
-    // MARK: Storage completions
+    func completed(_ event: StorageEvent) {
+        switch event {
+        case .snapshotOffered(let offer): offered(offer)
+        case .snapshotRead(let piece, let chunk):
+            if let completion = localReads.removeValue(forKey: piece.token) { return completion(chunk) }
+            if let actions = serving.read(piece, chunk, isLeader: isLeader) { perform(actions) }
+        case .snapshotStored(let slot, let upTo): perform(fetch.stored(slot: slot, upTo: upTo, at: timing.now))
+        case .snapshotRefused(let slot, let text):
+            onProblem(.snapshotRefused(slot, text))
+            perform(fetch.refused(at: timing.now))
+        default: break
+        }
+    }
 
-    func offered(_ offer: SnapshotOffer?) {
+    private func offered(_ offer: SnapshotOffer?) {
         if let offer { newest = offer }
-        guard let taker = offers.popFirst() else { return }
-        if case .weighing = taker { return }
-        guard let offer, let rows = offer.rows, electorate() != nil else { return give(offer, to: taker) }
-        comparisons.append((SnapshotComparison(offer, rows: rows, of: node, at: timing.now), taker))
+        guard let recipient = offers.popFirst() else { return }
+        if case .sizing = recipient { return }
+        guard let offer, let rows = offer.rows, electorate != nil else { return give(offer, to: recipient) }
+        comparisons.append((SnapshotComparison(offer, rows: rows, of: replica.group.identity.node, at: timing.now), recipient))
         compare()
     }
 
-    private func give(_ offer: SnapshotOffer?, to taker: OfferTaker) {
-        switch taker {
+    private func give(_ offer: SnapshotOffer?, to recipient: Recipient) {
+        switch recipient {
         case .serving: perform(serving.offered(offer, isLeader: isLeader))
         case .local(let completion): completion(offer)
-        case .weighing: break
+        case .sizing: break
         }
     }
 
@@ -117,52 +137,43 @@ final class SnapshotExchange {
 
     private func compare() {
         guard !comparisons.isEmpty else { return }
-        let electorate = electorate()
-        var decided: [(SnapshotOffer, SnapshotComparison.Verdict, OfferTaker)] = []
-        for place in comparisons.indices.reversed() {
+        let electorate = self.electorate
+        var decided: [(SnapshotOffer, SnapshotComparison.Verdict, Recipient)] = []
+        for index in comparisons.indices.reversed() {
             // There is no electorate if the members have changed meanwhile, and one of them can't answer.
-            switch electorate.map({ comparisons[place].comparison.step($0, at: timing.now) }) ?? .decided(.alone) {
+            switch electorate.map({ comparisons[index].comparison.step($0, at: timing.now) }) ?? .decided(.unverified) {
             case nil: break
             case .ask(let nodes):
-                for node in nodes { send(.rowsHashWanted(slot: comparisons[place].comparison.offer.slot.rawValue), node) }
+                for node in nodes { loopback.send(.rowsHashWanted(slot: comparisons[index].comparison.offer.slot.rawValue), to: node) }
             case .decided(let verdict):
-                let (comparison, taker) = comparisons.remove(at: place)
+                let (comparison, recipient) = comparisons.remove(at: index)
                 if verdict == .disputed { disputed = (comparison.dispute, timing.now) }
                 if verdict == .agreed { disputed = nil }
-                decided.append((comparison.offer, verdict, taker))
+                decided.append((comparison.offer, verdict, recipient))
             }
         }
-        for (offer, verdict, taker) in decided.reversed() { conclude(offer, verdict, taker) }
+        for (offer, verdict, recipient) in decided.reversed() { conclude(offer, verdict, recipient) }
         timing.requestIteration()
     }
 
-    private func conclude(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ taker: OfferTaker) {
+    private func conclude(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ recipient: Recipient) {
         switch verdict {
         case .agreed: port.judge(offer.slot, .isRight)
-        case .alone: break
+        case .unverified: break
         case .disputed, .isWrong:
             onProblem(.snapshotContradicted(offer.slot, byQuorum: verdict == .isWrong))
             if newest?.slot == offer.slot { newest = nil }
             port.judge(offer.slot, verdict == .isWrong ? .isWrong : .isDisputed)
-            return give(nil, to: taker)
+            return give(nil, to: recipient)
         }
-        give(offer, to: taker)
+        give(offer, to: recipient)
     }
-
-    func read(_ piece: SnapshotPiece, _ chunk: SnapshotChunk?) {
-        if let completion = localReads.removeValue(forKey: piece.token) { return completion(chunk) }
-        if let actions = serving.read(piece, chunk, isLeader: isLeader) { perform(actions) }
-    }
-
-    func stored(slot: Slot, upTo: UInt64) { perform(fetch.stored(slot: slot, upTo: upTo, at: timing.now)) }
-
-    func refused() { perform(fetch.refused(at: timing.now)) }
 
     // MARK: For administrators, and to learn a snapshot's size
 
     /// Makes a snapshot of the table as it is now; false if too many requests wait.
     func makeSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
-        guard offers.count < Self.needsMax else { return false }
+        guard offers.count < Self.requestsMax else { return false }
         offers.append(.local(completion))
         port.offer(atLeast: .none, isFresh: true)
         return true
@@ -170,7 +181,7 @@ final class SnapshotExchange {
 
     /// False if too many requests wait.
     func readSnapshot(slot: Slot, offset: UInt64, completion: @escaping (SnapshotChunk?) -> Void) -> Bool {
-        guard localReads.count < Self.needsMax else { return false }
+        guard localReads.count < Self.requestsMax else { return false }
         localToken += 1
         localReads[localToken] = completion
         port.read(SnapshotPiece(token: localToken, slot: slot, offset: offset))
@@ -178,16 +189,16 @@ final class SnapshotExchange {
     }
 
     /// Asks for a snapshot, new or existing, so that its size is known.
-    func weigh(atLeast slot: Slot) {
+    func requestSize(atLeast slot: Slot) {
         guard offers.isEmpty else { return }
-        offers.append(.weighing)
+        offers.append(.sizing)
         port.offer(atLeast: slot, isFresh: false)
     }
 
     private func perform(_ actions: [SnapshotFetch.Action]) {
         for action in actions {
             switch action {
-            case .ask(let node, let request): send(.snapshotWanted(request), node)
+            case .ask(let node, let request): loopback.send(.snapshotWanted(request), to: node)
             case .store(let chunk): port.store(chunk)
             case .install(let slot, let replayThrough): port.install(slot: slot, replayThrough: replayThrough)
             }
@@ -202,8 +213,17 @@ final class SnapshotExchange {
                 offers.append(.serving)
                 port.offer(atLeast: atLeast, isFresh: false)
             case .read(let piece): port.read(piece)
-            case .send(let message, let node): send(message, node)
+            case .send(let message, let node): loopback.send(message, to: node)
             }
         }
+    }
+}
+
+extension SnapshotChunk {
+    fileprivate init(_ start: LogStart) {
+        let bytes = start.bytes
+        var hash = ChecksumStream()
+        hash.add(bytes)
+        self.init(slot: start.slot.rawValue, byteCount: UInt64(bytes.count), hash: hash.checksum, offset: 0, bytes: bytes)
     }
 }

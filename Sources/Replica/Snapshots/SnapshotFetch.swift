@@ -8,12 +8,12 @@ package import Paxos
 package struct SnapshotFetch: Hashable {
     /// The most pieces that are requested and not yet stored.
     package static let chunksMax = UInt64(TransferWindow.most)
-    /// How long to wait for the next piece of a transfer. Each timeout doubles this, up to `silenceLimit`, since the link may be slow.
-    package static let silenceMax = TimeSpan.milliseconds(2000)
-    private static let silenceLimit = TimeSpan.milliseconds(16_000)
+    /// How long to wait for the next piece of a transfer. Each timeout doubles this, up to `pieceTimeoutMax`, since the link may be slow.
+    package static let pieceTimeout = TimeSpan.milliseconds(2000)
+    private static let pieceTimeoutMax = TimeSpan.milliseconds(16_000)
     /// How long to wait for the first piece. The peer may have to make the snapshot first, or be down, so then another peer is asked as
     /// well.
-    package static let makingMax = TimeSpan.milliseconds(2000)
+    package static let firstPieceTimeout = TimeSpan.milliseconds(2000)
     /// The pause after a round in which no peer had a snapshot. It doubles from `pauseMin` up to `pauseMax`.
     package static let pauseMin = TimeSpan.milliseconds(200)
     package static let pauseMax = TimeSpan.milliseconds(5000)
@@ -41,7 +41,7 @@ package struct SnapshotFetch: Hashable {
     private let isWitness: Bool
     /// Every other node, in the order in which they are asked.
     private var peers: [NodeID] = []
-    private var turn = 0
+    private var peerIndex = 0
     private var refusals = 0
     private var phase = Phase.idle
 
@@ -68,8 +68,8 @@ package struct SnapshotFetch: Hashable {
         var gapAt: UInt64?
         /// How many times in a row a peer did not have the snapshot, or was silent.
         var misses = 0
-        var heardAt: Instant
-        var silenceMax = SnapshotFetch.silenceMax
+        var progressedAt: Instant
+        var timeout = SnapshotFetch.pieceTimeout
         var window: TransferWindow
 
         func matches(_ chunk: SnapshotChunk) -> Bool { slot == chunk.slot && byteCount == chunk.byteCount && hash == chunk.hash }
@@ -85,14 +85,14 @@ package struct SnapshotFetch: Hashable {
         case .idle, .installing: .distantFuture
         case .asking(let until), .pausing(let until): until
         // If no piece is on its way from the peer, the disk is at work, and there is no timeout.
-        case .receiving(let transfer): transfer.asked > transfer.received ? transfer.heardAt + transfer.silenceMax : .distantFuture
+        case .receiving(let transfer): transfer.asked > transfer.received ? transfer.progressedAt + transfer.timeout : .distantFuture
         }
     }
 
     package var progress: Progress? {
         guard need != nil else { return nil }
         return switch phase {
-        case .idle, .pausing: Progress(source: nil, slot: .none, storedBytes: 0, byteCount: 0)
+        case .idle, .pausing: Progress.none
         case .asking: Progress(source: source, slot: .none, storedBytes: 0, byteCount: 0)
         case .receiving(let transfer):
             Progress(source: source, slot: Slot(transfer.slot), storedBytes: transfer.stored, byteCount: transfer.byteCount)
@@ -100,10 +100,10 @@ package struct SnapshotFetch: Hashable {
         }
     }
 
-    /// Nobody had a snapshot in the last round. None is being received or installed.
-    var isInVain: Bool { if case .pausing = phase { true } else { false } }
+    /// No peer had a snapshot in the last round. None is being received or installed.
+    var isBackingOff: Bool { if case .pausing = phase { true } else { false } }
 
-    private var source: NodeID? { peers.isEmpty ? nil : peers[turn % peers.count] }
+    private var source: NodeID? { peers.isEmpty ? nil : peers[peerIndex % peers.count] }
 
     // MARK: Input
 
@@ -116,8 +116,8 @@ package struct SnapshotFetch: Hashable {
         case .receiving(let transfer) where transfer.slot >= need.atLeast.rawValue: return []
         case .installing: return []
         case .idle, .asking, .receiving, .pausing:
-            turn = 0
-            return askAnew(now)
+            peerIndex = 0
+            return restart(now)
         }
     }
 
@@ -126,15 +126,15 @@ package struct SnapshotFetch: Hashable {
         switch phase {
         case .receiving(var transfer):
             guard node == source else { return [] }
-            guard transfer.matches(chunk) else { return chunk.slot == transfer.slot ? askAnew(now) : [] }
+            guard transfer.matches(chunk) else { return chunk.slot == transfer.slot ? restart(now) : [] }
             return take(chunk, &transfer, now)
         case .asking, .pausing:
             // The piece may also come from a peer that was asked earlier and had to make the snapshot first.
-            guard chunk.offset == 0, let place = peers.firstIndex(of: node) else { return [] }
-            turn = place
+            guard chunk.offset == 0, let index = peers.firstIndex(of: node) else { return [] }
+            peerIndex = index
             refusals = 0
             var transfer = Transfer(
-                slot: chunk.slot, byteCount: chunk.byteCount, hash: chunk.hash, heardAt: now, window: TransferWindow(at: now))
+                slot: chunk.slot, byteCount: chunk.byteCount, hash: chunk.hash, progressedAt: now, window: TransferWindow(at: now))
             transfer.asked = SnapshotFetch.end(of: chunk)
             return take(chunk, &transfer, now)
         case .idle, .installing: return []
@@ -144,8 +144,8 @@ package struct SnapshotFetch: Hashable {
     package mutating func unavailable(from node: NodeID, at now: Instant) -> [Action] {
         guard need != nil, node == source else { return [] }
         switch phase {
-        case .asking: return turnToNext(now)
-        case .receiving(var transfer): return askNextForTheSame(&transfer, now)
+        case .asking: return tryNextPeer(now)
+        case .receiving(var transfer): return resumeAtNextPeer(&transfer, now)
         case .idle, .installing, .pausing: return []
         }
     }
@@ -160,14 +160,14 @@ package struct SnapshotFetch: Hashable {
             phase = .installing(slot)
             return [.install(slot, replayThrough: need.replayThrough)]
         }
-        transfer.heardAt = now
+        transfer.progressedAt = now
         transfer.window.stored(upTo: transfer.stored, asked: transfer.asked, at: now)
-        return askOn(&transfer)
+        return requestMore(&transfer)
     }
 
     package mutating func refused(at now: Instant) -> [Action] {
         guard need != nil else { return [] }
-        return turnToNext(now)
+        return tryNextPeer(now)
     }
 
     package mutating func end() {
@@ -179,11 +179,11 @@ package struct SnapshotFetch: Hashable {
         guard now >= deadline else { return [] }
         switch phase {
         case .idle, .installing: return []
-        case .asking: return turnToNext(now)
-        case .pausing: return askAnew(now)
+        case .asking: return tryNextPeer(now)
+        case .pausing: return restart(now)
         case .receiving(var transfer):
-            transfer.silenceMax = min(transfer.silenceMax * 2, Self.silenceLimit)
-            return askNextForTheSame(&transfer, now)
+            transfer.timeout = min(transfer.timeout * 2, Self.pieceTimeoutMax)
+            return resumeAtNextPeer(&transfer, now)
         }
     }
 
@@ -197,17 +197,17 @@ package struct SnapshotFetch: Hashable {
             transfer.gapAt = transfer.received
             transfer.asked = transfer.received
             transfer.window.missed()
-            return askOn(&transfer)
+            return requestMore(&transfer)
         }
         guard chunk.offset == transfer.received, Self.isWhole(chunk) else { return [] }
-        transfer.heardAt = now
+        transfer.progressedAt = now
         transfer.misses = 0
         transfer.received = Self.end(of: chunk)
         transfer.asked = max(transfer.asked, transfer.received)
         return [.store(chunk)]
     }
 
-    private mutating func askOn(_ transfer: inout Transfer) -> [Action] {
+    private mutating func requestMore(_ transfer: inout Transfer) -> [Action] {
         defer { phase = .receiving(transfer) }
         guard let need, let source else { return [] }
         var actions: [Action] = []
@@ -223,33 +223,33 @@ package struct SnapshotFetch: Hashable {
 
     /// Asks the next peer for the same snapshot. It may hold the very same file, and the last peer may come back. All peers are asked twice
     /// before the received part is discarded.
-    private mutating func askNextForTheSame(_ transfer: inout Transfer, _ now: Instant) -> [Action] {
+    private mutating func resumeAtNextPeer(_ transfer: inout Transfer, _ now: Instant) -> [Action] {
         transfer.misses += 1
         transfer.window.missed()
-        guard transfer.misses <= 2 * peers.count else { return turnToNext(now) }
-        turn += 1
-        transfer.heardAt = now
+        guard transfer.misses <= 2 * peers.count else { return tryNextPeer(now) }
+        peerIndex += 1
+        transfer.progressedAt = now
         transfer.asked = transfer.received
         transfer.gapAt = nil
-        return askOn(&transfer)
+        return requestMore(&transfer)
     }
 
-    private mutating func askAnew(_ now: Instant) -> [Action] {
+    private mutating func restart(_ now: Instant) -> [Action] {
         guard let need, let source else {
             phase = .idle
             return []
         }
-        phase = .asking(until: now + Self.makingMax)
+        phase = .asking(until: now + Self.firstPieceTimeout)
         let request = SnapshotRequest(
             atLeast: need.atLeast.rawValue, slot: 0, offset: 0, supportedLevel: supportedLevel, isOfWitness: isWitness)
         return [.ask(source, request)]
     }
 
-    /// Asks the next peer. Pauses after each round in which nobody had a snapshot.
-    private mutating func turnToNext(_ now: Instant) -> [Action] {
-        turn += 1
+    /// Asks the next peer. Pauses after each round in which no peer had a snapshot.
+    private mutating func tryNextPeer(_ now: Instant) -> [Action] {
+        peerIndex += 1
         refusals += 1
-        guard refusals.isMultiple(of: max(1, peers.count)) else { return askAnew(now) }
+        guard refusals.isMultiple(of: max(1, peers.count)) else { return restart(now) }
         let rounds = refusals / max(1, peers.count)
         let pause = min(Self.pauseMax, .milliseconds(Self.pauseMin.nanoseconds / 1_000_000 << min(Int64(rounds - 1), 8)))
         phase = .pausing(until: now + pause)

@@ -6,11 +6,11 @@ package import Paxos
 /// requests, and costs nothing.
 package struct SnapshotServing {
     package static let readsMax = 8
-    package static let readsMaxOfOne = 2
+    package static let readsPerPeerMax = 2
     /// The most unanswered requests of one peer. Further ones are dropped, and the peer repeats them.
-    package static let requestsMaxOfOne = 32
+    package static let requestsPerPeerMax = 32
     /// How long the log after a peer's snapshot is kept for it, counted from its last request.
-    package static let memory = TimeSpan.milliseconds(30_000)
+    package static let logRetention = TimeSpan.milliseconds(30_000)
 
     package enum Action: Hashable {
         /// A snapshot is wanted. The caller has to answer with `offered`.
@@ -31,7 +31,7 @@ package struct SnapshotServing {
         var requests: Deque<SnapshotRequest> = []
         var readCount = 0
         var slot = Slot.none
-        var heardAt: Instant
+        var lastRequestAt: Instant
     }
 
     package init() {}
@@ -40,18 +40,18 @@ package struct SnapshotServing {
 
     /// The slots that follow the snapshots under way. Their receivers will continue with the log from there.
     package func needed(at now: Instant) -> [Slot] {
-        requesters.filter { $0.slot > .none && now < $0.heardAt + Self.memory }.map(\.slot.next)
+        requesters.filter { $0.slot > .none && now < $0.lastRequestAt + Self.logRetention }.map(\.slot.next)
     }
 
     package mutating func wanted(_ request: SnapshotRequest, by node: NodeID, isLeader: Bool, at now: Instant) -> [Action] {
-        let place = place(of: node, now)
-        requesters[place].heardAt = now
+        let index = requesterIndex(of: node, now)
+        requesters[index].lastRequestAt = now
         if request.slot == 0 {
-            // This is a new transfer, so nobody waits for the pieces of the old one any more.
-            requesters[place].requests.removeAll()
+            // This is a new transfer, so the peer no longer waits for the pieces of the old one.
+            requesters[index].requests.removeAll()
         }
-        guard requesters[place].requests.count < Self.requestsMaxOfOne, !requesters[place].requests.contains(request) else { return [] }
-        requesters[place].requests.append(request)
+        guard requesters[index].requests.count < Self.requestsPerPeerMax, !requesters[index].requests.contains(request) else { return [] }
+        requesters[index].requests.append(request)
         return proceed(isLeader: isLeader)
     }
 
@@ -59,17 +59,17 @@ package struct SnapshotServing {
     package mutating func offered(_ offer: SnapshotOffer?, isLeader: Bool) -> [Action] {
         isOffering = false
         var actions: [Action] = []
-        for place in requesters.indices {
-            guard let first = requesters[place].requests.first, first.slot == 0 else { continue }
+        for index in requesters.indices {
+            guard let first = requesters[index].requests.first, first.slot == 0 else { continue }
             guard let offer, offer.slot.rawValue >= first.atLeast else {
                 if offer == nil {
-                    requesters[place].requests.removeFirst()
-                    actions.append(.send(.snapshotUnavailable, requesters[place].node))
+                    requesters[index].requests.removeFirst()
+                    actions.append(.send(.snapshotUnavailable, requesters[index].node))
                 }
                 continue
             }
-            requesters[place].slot = offer.slot
-            requesters[place].requests[0] = SnapshotRequest(
+            requesters[index].slot = offer.slot
+            requesters[index].requests[0] = SnapshotRequest(
                 atLeast: first.atLeast, slot: offer.slot.rawValue, offset: 0, supportedLevel: first.supportedLevel)
         }
         return actions + proceed(isLeader: isLeader)
@@ -79,9 +79,9 @@ package struct SnapshotServing {
     package mutating func read(_ piece: SnapshotPiece, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
         guard let node = reads.removeValue(forKey: piece.token) else { return nil }
         let message = chunk.map(ServiceMessage.snapshotChunk) ?? .snapshotUnavailable
-        if let place = requesters.firstIndex(where: { $0.node == node }) {
-            requesters[place].readCount -= 1
-            if chunk == nil { requesters[place].requests.removeAll() }
+        if let index = requesters.firstIndex(where: { $0.node == node }) {
+            requesters[index].readCount -= 1
+            if chunk == nil { requesters[index].requests.removeAll() }
         }
         return [.send(message, node)] + proceed(isLeader: isLeader)
     }
@@ -93,13 +93,13 @@ package struct SnapshotServing {
         var isMoving = true
         while isMoving {
             isMoving = false
-            for place in requesters.indices where reads.count < readsMax && requesters[place].readCount < Self.readsMaxOfOne {
-                guard let request = requesters[place].requests.first, request.slot != 0 else { continue }
-                requesters[place].requests.removeFirst()
-                requesters[place].readCount += 1
-                requesters[place].slot = Slot(request.slot)
+            for index in requesters.indices where reads.count < readsMax && requesters[index].readCount < Self.readsPerPeerMax {
+                guard let request = requesters[index].requests.first, request.slot != 0 else { continue }
+                requesters[index].requests.removeFirst()
+                requesters[index].readCount += 1
+                requesters[index].slot = Slot(request.slot)
                 nextToken += 1
-                reads[nextToken] = requesters[place].node
+                reads[nextToken] = requesters[index].node
                 actions.append(.read(SnapshotPiece(token: nextToken, slot: Slot(request.slot), offset: request.offset)))
                 isMoving = true
             }
@@ -111,11 +111,11 @@ package struct SnapshotServing {
         return actions
     }
 
-    /// The peer's place in `requesters`, which holds at most as many peers as the cluster file has nodes.
-    private mutating func place(of node: NodeID, _ now: Instant) -> Int {
-        if let place = requesters.firstIndex(where: { $0.node == node }) { return place }
-        let place = requesters.firstIndex { $0.node > node } ?? requesters.count
-        requesters.insert(Requester(node: node, heardAt: now), at: place)
-        return place
+    /// The peer's index in `requesters`, which holds at most as many peers as the cluster file has nodes.
+    private mutating func requesterIndex(of node: NodeID, _ now: Instant) -> Int {
+        if let index = requesters.firstIndex(where: { $0.node == node }) { return index }
+        let index = requesters.firstIndex { $0.node > node } ?? requesters.count
+        requesters.insert(Requester(node: node, lastRequestAt: now), at: index)
+        return index
     }
 }

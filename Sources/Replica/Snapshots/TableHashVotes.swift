@@ -1,6 +1,6 @@
 package import Paxos
 
-/// The table hashes that a leader receives from the replicas, slot by slot. A table that differs from a quorum's has gone wrong.
+/// The table hashes that a leader receives from the replicas, slot by slot. A table that differs from a quorum's is corrupt.
 package struct TableHashVotes: Hashable {
     /// The number of slots whose votes are kept. Older ones have been agreed on, or never will be.
     package static let slotsMax = 64
@@ -24,7 +24,7 @@ package struct TableHashVotes: Hashable {
         /// The hash that a quorum had.
         var agreed: UInt64?
         /// The agreement is in the log, or soon will be.
-        var isTold = false
+        var isLogged = false
     }
 
     package struct Result: Hashable {
@@ -41,25 +41,25 @@ package struct TableHashVotes: Hashable {
 
     package init() {}
 
-    package mutating func heard(_ hash: TableHash, from node: NodeID, _ electorate: Electorate, at now: Instant) -> Result {
+    package mutating func add(_ hash: TableHash, from node: NodeID, _ electorate: Electorate, at now: Instant) -> Result {
         var result = Result()
-        guard electorate.voters.contains(node), let place = place(of: hash.slot), polls[place].count.add(hash, from: node) else {
+        guard electorate.voters.contains(node), let index = pollIndex(of: hash.slot), polls[index].count.add(hash, from: node) else {
             return result
         }
-        let wasAgreed = polls[place].agreed != nil
-        guard let agreed = polls[place].agreed ?? polls[place].count.agreed(electorate) else {
-            if polls[place].count.hasDifference { polls[place].differsSince = polls[place].differsSince ?? now }
+        let wasAgreed = polls[index].agreed != nil
+        guard let agreed = polls[index].agreed ?? polls[index].count.agreed(electorate) else {
+            if polls[index].count.hasDifference { polls[index].differsSince = polls[index].differsSince ?? now }
             return result
         }
-        polls[place].agreed = agreed
-        polls[place].differsSince = nil
+        polls[index].agreed = agreed
+        polls[index].differsSince = nil
         dispute = nil
-        let differing = polls[place].count.votes.filter { $0.hash != agreed }.map(\.node)
+        let differing = polls[index].count.votes.filter { $0.hash != agreed }.map(\.node)
         result.differing = wasAgreed ? differing.filter { $0 == node } : differing
         // A replica whose table differs has to learn of it. That is worth a log entry at any time.
         let isDue = agreedAt.map { now >= $0 + Self.interval } ?? true
-        guard !polls[place].isTold, isDue && !wasAgreed || !result.differing.isEmpty else { return result }
-        polls[place].isTold = true
+        guard !polls[index].isLogged, isDue && !wasAgreed || !result.differing.isEmpty else { return result }
+        polls[index].isLogged = true
         agreedAt = now
         result.agreement = TableHash(slot: hash.slot, value: agreed)
         return result
@@ -73,30 +73,30 @@ package struct TableHashVotes: Hashable {
         guard now >= deadline else { return nil }
         let isKnown = dispute != nil
         // The newest slot wins, because replicas keep their hashes of the last slots only.
-        for place in polls.indices {
-            guard let since = polls[place].differsSince, now >= since + Self.answerTimeout else { continue }
-            polls[place].differsSince = nil
-            dispute = TableDispute(slot: polls[place].slot, polls[place].count, isOfRows: false)
+        for index in polls.indices {
+            guard let since = polls[index].differsSince, now >= since + Self.answerTimeout else { continue }
+            polls[index].differsSince = nil
+            dispute = TableDispute(slot: polls[index].slot, polls[index].count, isOfRows: false)
         }
         return isKnown ? nil : dispute
     }
 
     /// Nil for a slot that is older than all those kept.
-    private mutating func place(of slot: Slot) -> Int? {
-        if let place = polls.firstIndex(where: { $0.slot == slot }) { return place }
-        let place = polls.firstIndex { $0.slot > slot } ?? polls.count
+    private mutating func pollIndex(of slot: Slot) -> Int? {
+        if let index = polls.firstIndex(where: { $0.slot == slot }) { return index }
+        let index = polls.firstIndex { $0.slot > slot } ?? polls.count
         if polls.count == Self.slotsMax {
-            guard place > 0 else { return nil }
+            guard index > 0 else { return nil }
             polls.removeFirst()
-            polls.insert(Poll(slot: slot), at: place - 1)
-            return place - 1
+            polls.insert(Poll(slot: slot), at: index - 1)
+            return index - 1
         }
-        polls.insert(Poll(slot: slot), at: place)
-        return place
+        polls.insert(Poll(slot: slot), at: index)
+        return index
     }
 }
 
-/// Tables that differ at one slot while no quorum has the same. An operator has to say which of them is right.
+/// Tables that differ at one slot while no hash has a quorum. An operator has to say which of them is right.
 package struct TableDispute: Hashable, Sendable {
     package let slot: Slot
     /// The hashes cover only the tables' rows.

@@ -11,9 +11,9 @@ struct CopiedCollections {
         let size: Int
         /// Its part of `changed`.
         var changedCount: Int = 0
-        /// At most so many of the elements that it had at first are left.
+        /// An upper bound for its original elements that are not copied yet.
         var firstLeft: Int
-        /// The same with those that have changed ahead of the copy.
+        /// `firstLeft`, plus the elements that have changed ahead of the copy.
         var left: Int
 
         func hasCopied(_ place: [UInt8]) -> Bool { next.map(place.precedes) ?? true }
@@ -28,7 +28,7 @@ struct CopiedCollections {
     private var ids: [[UInt8]: UInt64] = [:]
     /// May still name collections that are finished or forgotten.
     private var unfinished: Deque<UInt64> = []
-    /// The same for those whose first elements are through. The copy chases what writers add to them.
+    /// The collections whose original elements have been copied. The copy chases what writers add to them.
     private var growing: Deque<UInt64> = []
     private var changed: UniqueQueue<ElementChange> = UniqueQueue()
 
@@ -70,7 +70,7 @@ struct CopiedCollections {
         return false
     }
 
-    /// The next of those, with so many elements in all. Small ones share a step, since each step costs a round trip.
+    /// The next unfinished collections, with `elementCount` elements in all. Small ones share a step, since each step costs a round trip.
     func nextUnfinished(elementCount: Int) -> [Unfinished] {
         var (found, ids, room) = ([Unfinished](), Set<UInt64>(), elementCount)
         for id in unfinished {
@@ -91,7 +91,7 @@ struct CopiedCollections {
         return nil
     }
 
-    /// So many more elements have been read. `next` is nil at the end of the collection.
+    /// `count` more elements have been read. `next` is nil at the end of the collection.
     mutating func advance(_ id: UInt64, by count: Int, to next: [UInt8]?) {
         progress[id]?.next = next
         progress[id]?.firstLeft -= count
@@ -109,7 +109,7 @@ struct CopiedCollections {
         return .copiedAgain
     }
 
-    /// Forgets a collection that has many more changes than elements, as a queue soon has. Returns its key, which has to be copied anew.
+    /// Forgets a collection that has many more changes than elements, as a queue soon has. Returns its key, which has to be copied again from the start.
     mutating func dropIfOutdated(_ id: UInt64, slack: Int) -> [UInt8]? {
         guard let copied = progress[id], copied.changedCount > 2 * copied.size + slack else { return nil }
         (ids[copied.key], progress[id]) = (nil, nil)

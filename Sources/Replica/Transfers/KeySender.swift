@@ -3,13 +3,13 @@ package import KeyValue
 package import Paxos
 package import Sharding
 
-/// Moves keys of this shard to another one while both serve (docs/protocol.md, "Moving keys"). It works where this shard's leader is. The next leader
+/// Moves keys of this shard to another one while both serve (docs/protocol.md, "Moving keys"). It runs where this shard's leader is. The next leader
 /// begins a new attempt.
 ///
-/// One step follows the other: it reads some rows, and has the other shard write them. Keys that change meanwhile are copied again. Once few are left,
+/// Each step reads some rows, and has the other shard write them. Keys that change meanwhile are copied again. Once few are left,
 /// this shard hands the keys over: it refuses them from then on, the last changes follow, and the other shard serves them.
 package final class KeySender {
-    /// How it reaches both shards. `read` reads this node's own table.
+    /// How the sender reaches both shards. `read` reads this node's own table.
     package struct Access {
         package typealias Completion = (ServiceReply) -> Void
 
@@ -47,12 +47,12 @@ package final class KeySender {
     private var bytesAtOnce: Int { stepSize.byteCount }
     /// A collection with fewer elements is copied whole, and again after each change.
     private static let firstElementsMax: Int = 256
-    /// More changed keys do not wait in memory.
+    /// Beyond this many, changed keys are copied first, which bounds their memory.
     private static let changedKeysMax: Int = 65_536
     private static let scannedAtOnce = 1024
     private static let pause = TimeSpan.milliseconds(100)
     private static let pauseForUpgrade: TimeSpan = .milliseconds(1000)
-    /// A write that the receiver refuses is sent again so many times. While nobody serves the keys, a new attempt gives them back sooner.
+    /// A write that the receiver refuses is retried this many times. While no shard serves the keys, a new attempt gives them back sooner.
     private static let triesMax = 20
     private static let triesWhileHandingOver = 2
 
@@ -62,7 +62,7 @@ package final class KeySender {
     private let timing: any TimingPort
     private let firstElementCount: Int
 
-    /// Nil if nobody has asked for the keys, as far as this node knows.
+    /// Nil if no transfer has begun, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?
     private(set) var copiedCount = 0
     /// Why the keys can't move.
@@ -79,16 +79,16 @@ package final class KeySender {
     /// Keys that the scan has found.
     private var unread: Deque<[UInt8]> = []
     private var changedKeys: UniqueQueue<[UInt8]> = UniqueQueue()
-    /// So many of the first `changedKeys` had changed before the scan ended. Some of them have never been copied.
+    /// This many of the first `changedKeys` had changed before the scan ended. Some of them have never been copied.
     private var changedDuringScan: Int = 0
-    /// Something is left of what was there when the attempt began.
+    /// Some rows from the beginning of the attempt have not been copied yet.
     private var isFirstPass: Bool = true
     /// The last step has read all changed keys. Each of them might have been a large collection.
     private var hasReadChangedKeys: Bool = false
     private var keyBatch: BatchSize = BatchSize(count: 16, max: 512)
     private var elementBatch: BatchSize
     private var collections: CopiedCollections = CopiedCollections()
-    /// Those that this attempt has given the receiver.
+    /// The libraries that this attempt has sent to the receiver.
     private var libraries: [FunctionLibrary]?
     private var throttle: WriteThrottle
     private var outbox: Outbox = Outbox()
@@ -137,7 +137,7 @@ package final class KeySender {
         run += 1
         isRunning = false
         waiting = nil
-        forget()
+        resetAttempt()
     }
 
     /// Whether writes have been held back for as long as they may.
@@ -169,7 +169,7 @@ package final class KeySender {
         }
     }
 
-    private func forget() {
+    private func resetAttempt() {
         (unread, changedKeys, collections, outbox) = ([], UniqueQueue(), CopiedCollections(), Outbox())
         (isFirstPass, hasReadChangedKeys, isHandedOver) = (true, false, false)
         (scannedUpTo, changedDuringScan) = (0, 0)
@@ -186,7 +186,7 @@ package final class KeySender {
 
     // MARK: Asking the shards
 
-    private func beginAgainLater(after pause: TimeSpan = KeySender.pause) {
+    private func retryLater(after pause: TimeSpan = KeySender.pause) {
         let current = run
         releaseWrites()
         waiting = (timing.now + pause, { [weak self] in if let self, run == current { begin() } })
@@ -198,10 +198,10 @@ package final class KeySender {
         let current = run
         return { [weak self] reply in
             guard let self, run == current else { return }
-            if reply == .failed(.below(.third)) { return beginAgainLater(after: Self.pauseForUpgrade) }
-            guard case .outcome(let outcome) = reply else { return beginAgainLater() }
+            if reply == .failed(.below(.third)) { return retryLater(after: Self.pauseForUpgrade) }
+            guard case .outcome(let outcome) = reply else { return retryLater() }
             if case .failed(let failure) = outcome {
-                guard failure == .shardNotEmpty || failure == .keysElsewhere else { return beginAgainLater() }
+                guard failure == .shardNotEmpty || failure == .keysElsewhere else { return retryLater() }
                 return refuse(failure)
             }
             then(outcome)
@@ -217,7 +217,7 @@ package final class KeySender {
 
     private func read(_ query: Query, then: @escaping (Outcome) -> Void) { access.read(query, handle(then)) }
 
-    private func tellReceiver(_ mutation: Mutation, then: @escaping (Outcome) -> Void) {
+    private func writeToReceiver(_ mutation: Mutation, then: @escaping (Outcome) -> Void) {
         let sentAt = timing.now
         let completion = handle { [self] outcome in
             stepSize.sent(mutation.byteCount, in: timing.now - sentAt, clientsWait: false)
@@ -232,11 +232,11 @@ package final class KeySender {
         run += 1
         waiting = nil
         refusal = nil
-        forget()
+        resetAttempt()
         write(.begin(receiver: receiver.id.rawValue, keys)) { [self] outcome in
             guard case .integers(let numbers) = outcome, numbers.count == 2, let number = numbers[0], let code = numbers[1],
                 let reached = KeyTransfer.Stage(rawValue: UInt8(clamping: code))
-            else { return beginAgainLater() }
+            else { return retryLater() }
             (attempt, stage) = (UInt64(clamping: number), reached)
             switch reached {
             case .copying, .handingOver: prepare()
@@ -247,16 +247,16 @@ package final class KeySender {
     }
 
     private func prepare() {
-        tellReceiver(.transfer(.prepare(attempt: attempt, keys))) { [self] outcome in
+        writeToReceiver(.transfer(.prepare(attempt: attempt, keys))) { [self] outcome in
             if outcome == .integer(1) {
-                // The last attempt had come to its end. Without one, the shard got its keys in another way, such as from a backup.
+                // The last attempt had finished. Without one, the shard got its keys in another way, such as from a backup.
                 guard stage == .handingOver else { return refuse(.shardNotEmpty) }
                 return removeRows(after: 0)
             }
-            guard stage == .handingOver else { return copyLibraries { [self] in goOn() } }
+            guard stage == .handingOver else { return copyLibraries { [self] in nextStep() } }
             write(.takeBack(receiver: receiver.id.rawValue, attempt: attempt)) { [self] _ in
                 stage = .copying
-                copyLibraries { [self] in goOn() }
+                copyLibraries { [self] in nextStep() }
             }
         }
     }
@@ -264,7 +264,7 @@ package final class KeySender {
     /// Every shard has the same function libraries. The receiver gets them from here until it serves its keys.
     private func copyLibraries(then: @escaping () -> Void) {
         read(.libraries) { [self] outcome in
-            guard case .values(let all) = outcome else { return beginAgainLater() }
+            guard case .values(let all) = outcome else { return retryLater() }
             let found = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
             guard found != libraries else { return then() }
             libraries = found
@@ -275,11 +275,11 @@ package final class KeySender {
 
     private func send(_ changes: [LibraryChange], then: @escaping () -> Void) {
         guard let first = changes.first else { return then() }
-        tellReceiver(.transfer(.libraries(attempt: attempt, first))) { [self] _ in send(Array(changes.dropFirst()), then: then) }
+        writeToReceiver(.transfer(.libraries(attempt: attempt, first))) { [self] _ in send(Array(changes.dropFirst()), then: then) }
     }
 
-    /// What has never been copied comes before what has changed since. Otherwise keys that change all the time would keep it waiting for ever.
-    private func goOn() {
+    /// Rows that were never copied come before changed ones. Otherwise hot keys would starve them.
+    private func nextStep() {
         if !outbox.isEmpty { return send(outbox.take(byteCount: bytesAtOnce)) }
         if !isHandedOver { beginStep() }
         if changedKeys.count > Self.changedKeysMax { return readChangedKeys() }
@@ -289,7 +289,7 @@ package final class KeySender {
         if changedDuringScan > 0 { return readChangedKeys() }
         isFirstPass = false
         // The same keys change again and again. Only their own commands wait from here on.
-        if throttle.isInVain { return handOver() }
+        if throttle.isStalled { return handOver() }
         if let growing = collections.nextGrowing(elementCount: elementBatch.count) { return copy([growing]) }
         if collections.changedCount > elementBatch.count { return readChangedElements() }
         if changedKeys.count > (hasReadChangedKeys ? keyBatch.count : 0) { return readChangedKeys() }
@@ -303,9 +303,9 @@ package final class KeySender {
     /// Only checksums name these keys, so the receiver gets the versions of all.
     private func copyAbsentKeys(then: @escaping () -> Void) {
         read(.absentKeys) { [self] outcome in
-            guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return beginAgainLater() }
+            guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return retryLater() }
             guard !absent.versions.isEmpty else { return then() }
-            tellReceiver(.transfer(.absentKeys(attempt: attempt, absent))) { _ in then() }
+            writeToReceiver(.transfer(.absentKeys(attempt: attempt, absent))) { _ in then() }
         }
     }
 
@@ -318,35 +318,35 @@ package final class KeySender {
 
     private func scan(after id: UInt64) {
         read(.scan(after: id, count: Self.scannedAtOnce, pattern: nil, in: nil)) { [self] outcome in
-            guard case .page(let next, let found) = outcome else { return beginAgainLater() }
+            guard case .page(let next, let found) = outcome else { return retryLater() }
             scannedUpTo = next == 0 ? nil : next
             unread += found.filter { keys.contains($0) && !changedKeys.contains($0) }
             if next == 0 { changedDuringScan = changedKeys.count }
-            goOn()
+            nextStep()
         }
     }
 
     private func handOver() {
         releaseWrites()
         write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
-            guard case .integers(let numbers) = outcome, numbers.count == 2 else { return beginAgainLater() }
+            guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             (time, slotsUsed) = (UInt64(clamping: numbers[0] ?? 0), UInt64(clamping: numbers[1] ?? 0))
             (stage, isHandedOver) = (.handingOver, true)
-            goOn()
+            nextStep()
         }
     }
 
-    /// Keys whose time has come during the hand-over are gone for the receiver's first command.
+    /// Keys that have expired during the hand-over are gone for the receiver's first command.
     private func open() {
         let command = TransferCommand.open(attempt: attempt, time: max(time, access.time()), slotsBefore: slotsUsed)
-        tellReceiver(.transfer(command)) { [self] _ in removeRows(after: 0) }
+        writeToReceiver(.transfer(command)) { [self] _ in removeRows(after: 0) }
     }
 
     private func removeRows(after id: UInt64) {
         stage = .handedOver
-        forget()
+        resetAttempt()
         write(.remove(receiver: receiver.id.rawValue, after: id)) { [self] outcome in
-            guard case .integer(let next) = outcome else { return beginAgainLater() }
+            guard case .integer(let next) = outcome else { return retryLater() }
             guard next == 0 else { return removeRows(after: UInt64(clamping: next)) }
             stage = .finished
             stop()
@@ -372,7 +372,7 @@ package final class KeySender {
         read(.movingRows(keys: names)) { [self] outcome in
             guard case .items(let answers) = outcome, case .items(let items) = answers.first, case .integers(let slots) = answers.last,
                 items.count == names.count, slots.count == names.count
-            else { return beginAgainLater() }
+            else { return retryLater() }
             var new: [NewCollection] = []
             for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
                 let slot = number.map { UInt64(clamping: $0) }
@@ -389,17 +389,17 @@ package final class KeySender {
             copiedCount += names.count
             readCollections(new) { [self] in
                 keyBatch.adapt(to: names.count, of: outbox.byteCount, bytesAtOnce: bytesAtOnce)
-                goOn()
+                nextStep()
             }
         }
     }
 
-    private static let allPlaces = ElementRange(from: [0], to: [255])
+    private static let allElements = ElementRange(from: [0], to: [255])
 
-    /// Small collections are copied whole. Others go on from where their first elements end.
+    /// Small collections are copied whole. Larger ones continue from where their first elements end.
     private func readCollections(_ new: [NewCollection], then: @escaping () -> Void) {
         guard !new.isEmpty else { return then() }
-        readElements(new.map { ($0.collection.id, Self.allPlaces, firstElementCount) }) { [self] found in
+        readElements(new.map { ($0.collection.id, Self.allElements, firstElementCount) }) { [self] found in
             var unreadCount = 0
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
@@ -417,14 +417,14 @@ package final class KeySender {
 
     private func copy(_ parts: [CopiedCollections.Unfinished]) {
         hasReadChangedKeys = false
-        readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: Self.allPlaces.upper), $0.limit) }) { [self] found in
+        readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: Self.allElements.upper), $0.limit) }) { [self] found in
             for (part, elements) in zip(parts, found) {
                 collections.advance(
                     part.id, by: elements.count, to: elements.count == part.limit ? elements.last.map { $0.place + [0] } : nil)
                 outbox.append(elements.map { .init(place: $0.place, value: $0.value) }, of: part.key, partBytesMax: bytesAtOnce)
             }
             elementBatch.adapt(to: found.reduce(0) { $0 + $1.count }, of: outbox.byteCount, bytesAtOnce: bytesAtOnce)
-            goOn()
+            nextStep()
         }
     }
 
@@ -439,7 +439,7 @@ package final class KeySender {
                 start = end + 1
             }
             elementBatch.adapt(to: taken.count, of: outbox.byteCount, bytesAtOnce: bytesAtOnce)
-            goOn()
+            nextStep()
         }
     }
 
@@ -449,7 +449,7 @@ package final class KeySender {
     ) {
         let queries = parts.map { Command.query(.elements(of: $0.collection, $0.range, limit: $0.limit)) }
         read(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
-            guard case .transaction(let outcomes?) = outcome, outcomes.count == parts.count else { return beginAgainLater() }
+            guard case .transaction(let outcomes?) = outcome, outcomes.count == parts.count else { return retryLater() }
             then(
                 outcomes.map { outcome in
                     guard case .values(let values) = outcome else { return [] }
@@ -460,7 +460,7 @@ package final class KeySender {
         }
     }
 
-    /// The same rows may be written twice. Nothing else is sent before they are.
+    /// A retry may write the same rows twice. The next rows wait for their acknowledgement.
     private func send(_ rows: [TransferredRow]) {
         let (current, sentAt) = (run, timing.now)
         access.receiver(.mutation(.transfer(.put(attempt: attempt, rows)))) { [weak self] reply in
@@ -470,8 +470,8 @@ package final class KeySender {
                 tries = 0
                 let clientsWait = holdsWrites || isHandedOver
                 stepSize.sent(rows.reduce(0) { $0 + $1.byteCount }, in: timing.now - sentAt, clientsWait: clientsWait)
-                goOn()
-            case .outcome: beginAgainLater()
+                nextStep()
+            case .outcome: retryLater()
             case .failed:
                 tries += 1
                 stepSize.reset()

@@ -37,7 +37,7 @@ final class KeySenders {
         for sender in senders { sender.tick() }
     }
 
-    /// A new leader goes on with what the log says has begun.
+    /// A new leader resumes the transfers that the log shows as begun.
     func followLeader(_ ballot: Ballot?) {
         guard !senders.isEmpty, ballot != self.ballot else { return }
         self.ballot = ballot
@@ -62,7 +62,7 @@ final class KeySenders {
         }
     }
 
-    /// Begins to move keys to a shard, or says how far that is.
+    /// Begins to move keys to a shard, or reports the progress.
     func start(_ receiver: ShardID) -> AdministrationReply {
         guard let sender = senders.first(where: { $0.receiver.id == receiver }) else {
             return .error("the cluster file does not say that this shard gets keys from here")
@@ -72,7 +72,7 @@ final class KeySenders {
             return .progress("waits until the shard that it names after 'from' has got its keys")
         }
         let refusal = sender.refusal
-        // The reason may have gone.
+        // The cause of the refusal may be gone.
         sender.start()
         switch refusal {
         case .shardNotEmpty?: return .error("\(sender.receiver.name) has keys of its own: keys can only move to a shard that has none")
@@ -81,7 +81,7 @@ final class KeySenders {
         }
     }
 
-    /// Without those that can't move.
+    /// Leaves out transfers that were refused.
     var progress: [KeyMoveProgress] {
         guard ballot != nil else { return [] }
         return senders.filter { $0.refusal == nil }.compactMap { sender in
@@ -90,7 +90,7 @@ final class KeySenders {
     }
 }
 
-/// How far the keys are that a leader sends to another shard.
+/// The progress of a leader's key transfer to another shard.
 package struct KeyMoveProgress: Hashable, Sendable {
     package let receiver: ShardID
     package let stage: KeyTransfer.Stage

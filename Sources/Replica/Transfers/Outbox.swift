@@ -24,7 +24,7 @@ struct Outbox {
         if !part.isEmpty { rows.append(.elements(key: key, part)) }
     }
 
-    /// The first rows with so many bytes, or a single larger one.
+    /// The first rows that fit into `byteCount`, or a single larger one.
     mutating func take(byteCount: Int) -> [TransferredRow] {
         var (taken, room) = ([TransferredRow](), byteCount)
         while let next = rows.first, taken.isEmpty || next.byteCount <= room {

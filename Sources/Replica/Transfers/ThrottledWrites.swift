@@ -1,7 +1,7 @@
 internal import KeyValue
 
 /// Writes that wait at the leader, so that moving keys are copied faster than they change. The later writes of their sessions wait behind
-/// them. All others go on. A script waits before it runs (`ProcedureQueue`), since its TTLs and IDs are as of that moment.
+/// them. All other writes proceed. A script waits before it runs (`ProcedureQueue`), since its TTLs and IDs are as of that moment.
 struct ThrottledWrites {
     private var ranges: [KeyBounds] = []
     private var sessions: Set<SessionID> = []

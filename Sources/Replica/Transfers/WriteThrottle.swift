@@ -6,11 +6,11 @@ import Paxos
 /// back until the copy has caught up.
 struct WriteThrottle {
     private static let share: Double = 0.75
-    /// A burst of so many steps slows nobody.
+    /// A burst of this many steps is not throttled.
     private static let burstMax: Double = 16
-    /// What one huge command adds beyond this is forgiven.
+    /// Caps the debt, which one huge command could otherwise raise without bound.
     private static let debtMax: Double = 96
-    private static let vainHoldsMax: Int = 3
+    private static let stalledHoldsMax: Int = 3
 
     /// The longest time for which a write is held back.
     private let holdMax: TimeSpan
@@ -21,10 +21,10 @@ struct WriteThrottle {
     private var hasHoldRunOut: Bool = false
     /// The fewest rows that were left to copy when a hold had run out, and how many holds have not got below that.
     private var leastBacklog: Int = .max
-    private var vainHoldCount: Int = 0
+    private var stalledHoldCount: Int = 0
 
-    /// The writes that follow each hold change as much as it has copied.
-    var isInVain: Bool { vainHoldCount >= Self.vainHoldsMax }
+    /// Holds make no progress: after each one, writers change as much as it has copied.
+    var isStalled: Bool { stalledHoldCount >= Self.stalledHoldsMax }
 
     init(holdMax: TimeSpan) { self.holdMax = holdMax }
 
@@ -34,12 +34,12 @@ struct WriteThrottle {
     /// `backlog` counts the changed rows that wait; nil while others are copied for the first time.
     mutating func beginStep(backlog: Int?, at now: Instant) {
         if hasHoldRunOut, let backlog {
-            vainHoldCount = backlog < leastBacklog ? 0 : vainHoldCount + 1
+            stalledHoldCount = backlog < leastBacklog ? 0 : stalledHoldCount + 1
             leastBacklog = min(leastBacklog, backlog)
             hasHoldRunOut = false
         }
         debt = max(debt - Self.share, 0)
-        holdsUntil = debt > Self.burstMax && !isInVain ? holdsUntil ?? now + holdMax : nil
+        holdsUntil = debt > Self.burstMax && !isStalled ? holdsUntil ?? now + holdMax : nil
     }
 
     /// Writes have waited for as long as they may.

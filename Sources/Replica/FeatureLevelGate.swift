@@ -1,12 +1,12 @@
 internal import KeyValue
 internal import Paxos
 
-/// Commands that the group can't carry out yet, since its feature level is too low. The first leader of a new group raises the level a moment
+/// Holds commands that the group can't carry out yet, since its feature level is too low. The first leader of a new group raises the level a moment
 /// after its election, and so does the first one after an upgrade. So these commands wait a little before they are refused.
-final class EarlyCommands {
+final class FeatureLevelGate {
     typealias Waiting = (command: Command, completion: (ServiceReply) -> Void)
 
-    /// How long a group that has a leader may take.
+    /// How long a leader may take to raise the level.
     private static let raisingTime = TimeSpan.milliseconds(1000)
 
     private let timing: any TimingPort
@@ -26,8 +26,8 @@ final class EarlyCommands {
     /// The next moment at which `ready` has something to do.
     var deadline: Instant { waiting.first.map { min($0.until, raisedAt) } ?? .distantFuture }
 
-    /// Whether a command has to wait. Those that come after one that waits do so too, since commands take effect in their order.
-    func keeps(_ command: Command, _ status: GroupStatus) -> Bool {
+    /// Whether a command has to wait. All commands behind a waiting one wait too, since commands take effect in their order.
+    func holds(_ command: Command, _ status: GroupStatus) -> Bool {
         !waiting.isEmpty || status.level < .newest && Self.neededLevel(command) > status.level.rawValue
     }
 
@@ -47,7 +47,7 @@ final class EarlyCommands {
         waiting.append((level, timing.now + timeMax, (command, completion)))
     }
 
-    /// Returns those that can be carried out now, once it is known which can. Refuses the others, and those that have waited for too long.
+    /// Once the level is settled, returns the commands that it allows and refuses the others. Also refuses those that have timed out.
     func ready(_ status: GroupStatus) -> [Waiting] {
         if firstLedAt == nil, status.leader != nil { firstLedAt = timing.now }
         while let first = waiting.first, timing.now >= first.until {

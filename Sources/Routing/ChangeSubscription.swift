@@ -1,14 +1,14 @@
 import KeyValue
 import Paxos
 
-/// Hears from another node which keys of a shard have changed, for clients of a node that does not apply the shard's log.
-struct ChangeWatch {
-    /// The node is asked again after this time.
+/// Subscribes to a shard's changed keys at another node's `ChangePublisher`, because this node does not apply the shard's log.
+struct ChangeSubscription {
+    /// The subscription is renewed after this time.
     static let interval = TimeSpan.milliseconds(1000)
-    /// Then another node is asked.
-    private static let silenceMax = TimeSpan.milliseconds(3000)
+    /// After this time without a message, the subscription moves to another node.
+    private static let timeout = TimeSpan.milliseconds(3000)
 
-    enum News: Hashable {
+    enum Update: Hashable {
         case none
         case changes(KeyChanges)
         /// Something was missed, so any key may have changed.
@@ -18,32 +18,32 @@ struct ChangeWatch {
     private(set) var isWanted = false
     private var node: NodeID?
     private var askedAt = Instant.zero
-    private var heardAt = Instant.zero
+    private var receivedAt = Instant.zero
     /// The number of the last message. Nil before the first.
     private var number: UInt64?
 
     mutating func set(_ isWanted: Bool) {
         guard isWanted != self.isWanted else { return }
-        self = ChangeWatch()
+        self = ChangeSubscription()
         self.isWanted = isWanted
     }
 
     var deadline: Instant { isWanted ? askedAt + Self.interval : .distantFuture }
 
-    /// Returns the node to ask now, if it is time. `hasLost` says that the one before has fallen silent. `peers` are not empty.
+    /// Returns the node to ask now, if it is time. `hasLost` says that the previous node has timed out. `peers` are not empty.
     mutating func nodeToAsk(among peers: [NodeID], at now: Instant) -> (node: NodeID, hasLost: Bool)? {
         guard isWanted, now >= deadline else { return nil }
         askedAt = now
-        if let node, now - heardAt <= Self.silenceMax { return (node, false) }
+        if let node, now - receivedAt <= Self.timeout { return (node, false) }
         let next = peers[node.flatMap(peers.firstIndex).map { ($0 + 1) % peers.count } ?? 0]
-        defer { (node, heardAt, number) = (next, now, nil) }
+        defer { (node, receivedAt, number) = (next, now, nil) }
         return (next, number != nil)
     }
 
     /// `changes` is nil if any key may have changed. An answer without changes has the number of the message before it.
-    mutating func heard(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> News {
+    mutating func received(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
         guard isWanted, node == self.node else { return .none }
-        heardAt = now
+        receivedAt = now
         let isEmpty = changes.map { $0.changes.isEmpty && !$0.isAnew } ?? false
         defer { self.number = number }
         guard let last = self.number, number == last &+ (isEmpty ? 0 : 1), let changes else { return .anything }

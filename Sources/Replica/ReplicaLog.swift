@@ -1,0 +1,73 @@
+import Paxos
+
+/// A replica's use of its ledger: group commit, reads for peers that catch up, and compaction.
+final class ReplicaLog {
+    /// Compaction does not wait for a follower that has been silent for this long.
+    private static let followerTimeout: TimeSpan = .milliseconds(30_000)
+
+    private let ledger: any LedgerPort
+    private let compaction: CompactionPolicy
+    private let readBytesMax: Int
+    /// The writes that have come since the last commit began.
+    private var batch: LedgerWrite?
+    private(set) var isCommitting: Bool = false
+    private var reads: [UInt64: LogRequest] = [:]
+    private var lastToken: UInt64 = 0
+    /// The ledger has deleted its rows up to here, or soon will.
+    private(set) var compactedUpTo: Slot
+    /// Whether this replica's own disk has room.
+    private(set) var hasRoom: Bool = true
+    private(set) var catchUpCost: CatchUpCost = CatchUpCost()
+
+    init(_ ledger: any LedgerPort, compactedUpTo: Slot, tailSlots: Int, readBytesMax: Int) {
+        self.ledger = ledger
+        self.compactedUpTo = compactedUpTo
+        self.readBytesMax = readBytesMax
+        compaction = CompactionPolicy(tailSlots: tailSlots)
+    }
+
+    var hasBatch: Bool { batch != nil }
+    var readCount: Int { reads.count }
+
+    func add(_ write: LedgerWrite) { if batch == nil { batch = write } else { batch?.merge(write) } }
+
+    /// Commits the batch, unless a commit is in flight.
+    func commit(afterFlushing network: any NetworkPort) {
+        guard !isCommitting, let write = batch else { return }
+        batch = nil
+        isCommitting = true
+        // The followers' commits must begin no later than this one, which may take this thread's processor.
+        network.flush()
+        ledger.commit(write)
+    }
+
+    func read(_ request: LogRequest) {
+        lastToken += 1
+        reads[lastToken] = request
+        ledger.read(LedgerRead(token: lastToken, from: request.from, through: request.through, byteLimit: readBytesMax))
+    }
+
+    /// Returns the request that a completed read belongs to.
+    func takeRequest(of read: LedgerRead) -> LogRequest? { reads.removeValue(forKey: read.token) }
+
+    func completed(_ event: StorageEvent) {
+        switch event {
+        case .ledgerCommitted: isCommitting = false
+        case .ledgerEntries(_, let rows): catchUpCost.read(rows.entries)
+        case .snapshotOffered(let offer?): catchUpCost.made(offer)
+        case .snapshotInstalled(let snapshot): compactedUpTo = max(compactedUpTo, snapshot.slot)
+        case .roomChanged(let hasRoom): self.hasRoom = hasRoom
+        default: break
+        }
+    }
+
+    /// The table is durable up to `slot`. The receivers of snapshots need the log from `neededSlots` on.
+    func compact(durable slot: Slot, neededSlots: [Slot], of group: Group, at now: Instant) {
+        let followers = group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + Self.followerTimeout } ?? false }
+        // A follower that waits for a snapshot has acknowledged nothing to a new leader.
+        let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
+        let upTo = compaction.upTo(durable: slot, chosen: group.chosenUpTo, needed: needed, hasRoom: hasRoom)
+        compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
+        ledger.compact(upTo: compactedUpTo, durableUpTo: slot)
+    }
+}

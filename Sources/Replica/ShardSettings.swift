@@ -1,0 +1,40 @@
+package import Paxos
+package import Sharding
+
+extension ShardServer {
+    package struct Settings: Hashable, Sendable {
+        package let shard: ShardDescription
+        package let node: NodeID
+        /// All nodes of the cluster.
+        package let nodes: [NodeID]
+        package let cluster: ClusterSettings
+        package let group: Paxos.Settings
+        package let limits: ShardLimits
+        /// The shards that get keys from this one.
+        package let receivers: [ShardDescription]
+        /// The keys that the shard has before it is split. Nil for a group that serves any key.
+        package let firstRange: KeyRange?
+
+        package init(
+            shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings, group: Paxos.Settings = Paxos.Settings(),
+            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], firstRange: KeyRange? = nil
+        ) {
+            self.firstRange = firstRange
+            self.receivers = receivers
+            self.shard = shard
+            self.node = node
+            self.nodes = nodes
+            self.cluster = cluster
+            self.group = group
+            self.limits = limits
+        }
+
+        var firstMembers: [NodeID] { shard.nodes ?? nodes }
+        /// The other nodes, those that should have full replicas first.
+        package var peers: [NodeID] {
+            (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + otherNodes).filter { $0 != node }
+        }
+        /// The nodes that should have no replica.
+        var otherNodes: [NodeID] { shard.nodes.map { members in nodes.filter { !members.contains($0) } } ?? [] }
+    }
+}

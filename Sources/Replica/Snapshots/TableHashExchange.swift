@@ -1,0 +1,71 @@
+internal import DequeModule
+internal import KeyValue
+internal import Paxos
+
+/// Compares the tables of a shard's replicas. Each replica sends its hashes to the leader, which logs the hash of a quorum.
+final class TableHashExchange {
+    /// Further requests for a hash of the rows are dropped, and the peers retry.
+    private static let requestersMax: Int = 16
+
+    private let replica: Replica
+    private let table: any TablePort
+    private let client: any ClientPort
+    private let loopback: Loopback
+    private var votes: TableHashVotes = TableHashVotes()
+    /// The peers that have asked for a hash of the rows, in the order in which the table answers.
+    private var requesters: Deque<NodeID> = []
+    private(set) var newest: TableHash?
+
+    init(_ replica: Replica, table: any TablePort, client: any ClientPort, loopback: Loopback) {
+        self.replica = replica
+        self.table = table
+        self.client = client
+        self.loopback = loopback
+    }
+
+    var deadline: Instant { votes.deadline }
+    var dispute: TableDispute? { replica.status.leads == nil ? nil : votes.dispute }
+
+    func tick(report: (ShardProblem) -> Void) {
+        if let dispute = votes.tick(at: replica.timing.now), replica.status.leads != nil { report(.disputed(dispute)) }
+    }
+
+    /// Sends the table's hash to the leader, which may be this replica.
+    func hashed(_ hash: TableHash) {
+        guard !replica.isWitness else { return }
+        newest = hash
+        guard let leader = replica.group.leader else { return }
+        loopback.send(.tableHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isCopy), to: leader)
+    }
+
+    func received(_ hash: TableHash, from node: NodeID, report: (ShardProblem) -> Void) {
+        guard replica.group.leads != nil, let electorate = replica.tableElectorate else { return }
+        let result = votes.add(hash, from: node, electorate, at: replica.timing.now)
+        for node in result.differing { report(.differs(node, at: hash.slot)) }
+        guard let agreement = result.agreement else { return }
+        client.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value))) { _ in }
+    }
+
+    /// An operator declares one table of a dispute right. The replicas with other tables discard and rebuild them.
+    func trust(_ node: NodeID, in dispute: TableDispute, completion: @escaping (AdministrationReply) -> Void) {
+        guard let hash = dispute.tables.first(where: { $0.node == node })?.hash else {
+            return completion(.error("that node's table is not among those that differ"))
+        }
+        let slot = dispute.slot.rawValue
+        client.execute(.mutation(dispute.isOfRows ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash))) {
+            completion($0.outcome == nil ? .busy("this could not be written; try again") : .done)
+        }
+    }
+
+    /// A peer wants to verify its snapshot.
+    func hashRows(at slot: Slot, for node: NodeID) {
+        guard !replica.isWitness, requesters.count < Self.requestersMax else { return }
+        requesters.append(node)
+        table.hashRows(at: slot)
+    }
+
+    func rowsHashed(_ hash: TableHash?) {
+        guard let node = requesters.popFirst(), let hash else { return }
+        loopback.send(.rowsHash(slot: hash.slot.rawValue, hash: hash.value, isCopy: hash.isCopy), to: node)
+    }
+}
