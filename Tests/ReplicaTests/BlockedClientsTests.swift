@@ -7,7 +7,7 @@ import Testing
 @Suite struct BlockedClientsTests {
     private final class Clients {
         let shard: LoneShard
-        /// Who has been told that it is their turn, by the time at which they came.
+        /// The clients that have been woken, by their arrival times.
         var told: [Int64] = []
 
         init() throws {
@@ -60,7 +60,7 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
-    @Test func whoComesTogetherWithAnElementOvertakesNobody() throws {
+    @Test func aClientThatComesWithAnElementOvertakesNoOther() throws {
         let clients = try Clients()
         // The first write opens a session, in a batch of its own.
         clients.run(.listPush, "other", numbers: [1, 0], items: "1")
@@ -75,7 +75,7 @@ import Testing
         #expect(clients.told == [1, 2])
     }
 
-    @Test func whoDoesNotTakeItsTurnLosesIt() throws {
+    @Test func aWokenClientThatDoesNotTakeItsElementLosesIt() throws {
         let clients = try Clients()
         clients.wait(1, for: "z", kind: .sortedSet)
         clients.wait(2, for: "z", kind: .sortedSet)
@@ -99,7 +99,7 @@ import Testing
         #expect(clients.told == [2, 3, 1])
     }
 
-    /// Nobody waited any more when the element was taken.
+    /// No client was blocked any more when the element was taken.
     @Test func whatWasTakenIsNoLongerSpokenFor() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
@@ -111,7 +111,7 @@ import Testing
     }
 
     /// Many clients wait for a second at a time, and then ask again.
-    @Test func whoHasLeftIsInNobodysWay() throws {
+    @Test func aClientThatHasLeftBlocksNoOther() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.wait(2, for: "q")

@@ -22,7 +22,7 @@ struct CompactionTests {
         #expect(policy.upTo(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(5_001)]) == Slot(4_900))
     }
 
-    @Test func withoutRoomNothingIsKeptForWhoeverMayCome() {
+    @Test func withoutRoomNoTailIsKeptForUnknownPeers() {
         #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [], hasRoom: false) == Slot(4_990))
         #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_950)], hasRoom: false) == Slot(4_949))
         #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_500)], hasRoom: false) == Slot(4_900))

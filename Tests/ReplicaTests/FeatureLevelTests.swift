@@ -39,7 +39,7 @@ import Testing
         shard.server.execute(.mutation(.setRange(key: key, offset: 0, value: key)), isLocal: false) { replies.append($0) }
         shard.run(for: .milliseconds(900))
         #expect(replies.isEmpty)
-        // The server has had no turn since the group's time was over.
+        // The server has had no iteration since the group's time was over.
         shard.now = shard.now + .milliseconds(1_000)
         shard.server.execute(.mutation(.increment(key: key, by: 1)), isLocal: false) { replies.append($0) }
         shard.run()

@@ -11,7 +11,7 @@ struct KeySenderTests {
 
     /// Elements of a deleted collection stay in the table for a while. They belong to no key.
     /// Where many other keys have changed too, the key is read again before its former elements are through.
-    @Test(arguments: [0, 2_000]) func aKeyThatWasMadeAnewGetsNothingOfItsFormerElements(otherKeys: Int) throws {
+    @Test(arguments: [0, 2_000]) func aRecreatedKeyGetsNothingOfItsFormerElements(otherKeys: Int) throws {
         let move = try Move()
         try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: (0..<40).map { Array("old \($0)".utf8) })))
         move.sender.start()
@@ -300,7 +300,7 @@ struct KeySenderTests {
     }
 
     /// The changes alone would take 500 steps.
-    @Test func aQueueWithMoreChangesThanElementsIsCopiedAnew() throws {
+    @Test func aQueueWithMoreChangesThanElementsIsCopiedAgain() throws {
         let move = try Move()
         func push(_ value: UInt8) throws {
             try move.source.run(

@@ -25,7 +25,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     private var appliedUpTo = Slot.none
     private var machine = StateMachine()
     private var rows = MemoryRows()
-    private var isTurnAsked = false
+    private var isIterationRequested = false
     private var reportsChanges = false
     private var randomCount: UInt64 = 0
     private var wakesAt = Instant.distantFuture
@@ -66,8 +66,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         while true {
             if !pending.isEmpty {
                 pending.removeFirst()()
-            } else if isTurnAsked {
-                isTurnAsked = false
+            } else if isIterationRequested {
+                isIterationRequested = false
                 server.endIteration()
             } else if wakesAt <= end {
                 now = max(now, wakesAt)
@@ -199,6 +199,6 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) { sent.append((message, node)) }
 
-    func requestIteration() { isTurnAsked = true }
+    func requestIteration() { isIterationRequested = true }
     func wake(at instant: Instant) { wakesAt = instant }
 }

@@ -8,7 +8,7 @@ struct ProposalPacingTests {
     private let near = NodeID(rawValue: 2)
     private let far = NodeID(rawValue: 3)
 
-    @Test func nobodyIsNearWhoWasNeverHeard() {
+    @Test func aPeerWithoutARoundTripIsNotNear() {
         #expect(!ProposalPacing().areNear([near, far], atLeast: 1))
     }
 

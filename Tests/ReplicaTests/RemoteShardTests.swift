@@ -15,7 +15,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     private(set) var changes: [KeyChanges?] = []
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     private var wakesAt = Instant.distantFuture
-    private var isTurnAsked = false
+    private var isIterationRequested = false
     private var randomCount: UInt64 = 0
 
     init() throws {
@@ -33,7 +33,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         randomCount += 1
         return randomCount << 20
     }
-    func requestIteration() { isTurnAsked = true }
+    func requestIteration() { isIterationRequested = true }
     func wake(at instant: Instant) { wakesAt = instant }
     func send(_ envelope: Envelope, shard: ShardID) {}
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) { sent.append((message, node)) }
@@ -42,8 +42,8 @@ private final class RemoteNode: NetworkPort, TimingPort {
     func run(for span: TimeSpan) {
         let end = now + span
         while true {
-            if isTurnAsked {
-                isTurnAsked = false
+            if isIterationRequested {
+                isIterationRequested = false
                 shard.endIteration()
             } else if wakesAt <= end {
                 now = max(now, wakesAt)

@@ -139,7 +139,7 @@ struct ScenarioTests {
         #expect(world.failures.isEmpty, "\(world.report)")
     }
 
-    @Test func whoeverIsOneTooManyIsToldThatNothingHappened() throws {
+    @Test func aCommandOverTheLimitIsRefusedDefinitely() throws {
         let world = try makeWorld()
         world[1].life?.pause()
         for _ in 0..<8_100 { world[2].ask(.increment(by: 1), key: "c") }
@@ -212,8 +212,8 @@ struct ScenarioTests {
         let world = try makeWorld()
         var last = ""
         for burst in 0..<6 {
-            for place in 0..<20 {
-                last = "v\(burst).\(place)"
+            for index in 0..<20 {
+                last = "v\(burst).\(index)"
                 world[2].ask(.set(last), key: "k")
             }
             world.run(for: .milliseconds(2))

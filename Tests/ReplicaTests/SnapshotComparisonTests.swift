@@ -39,7 +39,7 @@ struct SnapshotComparisonTests {
         #expect(step(at: 10) == .decided(.disputed))
     }
 
-    @Test mutating func whereNobodyAnswersItIsGivenAwayAsItIs() {
+    @Test mutating func withoutAnswersTheSnapshotIsServedUnverified() {
         _ = step()
         #expect(step(at: 1_000) == .decided(.unverified))
         hear(6, from: 2)

@@ -75,7 +75,7 @@ struct SnapshotFetchTests {
         #expect(fetch.received(chunk(2), from: leader, at: now) == [.store(chunk(2))])
     }
 
-    @Test mutating func whoeverDoesNotHaveTheFileIsPassedOver() {
+    @Test mutating func aPeerWithoutTheFileIsSkipped() {
         begin()
         _ = fetch.received(chunk(0), from: follower, at: now)
         _ = stored(1)
@@ -84,7 +84,7 @@ struct SnapshotFetchTests {
         #expect(fetch.unavailable(from: follower, at: now) == [.ask(leader, request(0, of: 0))], "no peer has it, so the transfer restarts")
     }
 
-    @Test mutating func whereNobodyHasAnythingThereIsAPause() {
+    @Test mutating func theFetchBacksOffIfNoPeerHasASnapshot() {
         begin()
         #expect(fetch.unavailable(from: follower, at: now) == [.ask(leader, request(0, of: 0))])
         #expect(fetch.unavailable(from: leader, at: now) == [])
@@ -134,7 +134,7 @@ struct SnapshotFetchTests {
         #expect(fetch.refused(at: now) == [.ask(leader, request(0, of: 0))])
     }
 
-    @Test mutating func nothingIsTakenThatNobodyWants() {
+    @Test mutating func anUnwantedChunkIsIgnored() {
         #expect(fetch.received(chunk(0), from: follower, at: now) == [])
         begin()
         let old = SnapshotChunk(slot: 399, byteCount: 1, hash: 1, offset: 0, bytes: [1])

@@ -12,8 +12,8 @@ struct SnapshotServingTests {
         SnapshotRequest(atLeast: 400, slot: slot, offset: offset, supportedLevel: FeatureLevel.newest.rawValue)
     }
 
-    private mutating func ask(_ place: Int, _ request: SnapshotRequest, isLeader: Bool = false) -> [SnapshotServing.Action] {
-        serving.wanted(request, by: peers[place], isLeader: isLeader, at: .zero)
+    private mutating func ask(_ index: Int, _ request: SnapshotRequest, isLeader: Bool = false) -> [SnapshotServing.Action] {
+        serving.wanted(request, by: peers[index], isLeader: isLeader, at: .zero)
     }
 
     private func chunk(_ offset: UInt64) -> SnapshotChunk {
@@ -42,8 +42,8 @@ struct SnapshotServingTests {
 
     @Test mutating func readsAreBoundedForEachAndForAll() {
         var reads = 0
-        for place in peers.indices {
-            for offset in 1...40 as ClosedRange<UInt64> { reads += ask(place, request(offset)).count }
+        for index in peers.indices {
+            for offset in 1...40 as ClosedRange<UInt64> { reads += ask(index, request(offset)).count }
         }
         #expect(reads == SnapshotServing.readsMax)
         #expect(serving.load <= SnapshotServing.readsMax + peers.count * SnapshotServing.requestsPerPeerMax)

@@ -3,7 +3,7 @@ import Replica
 import Synchronization
 import Testing
 
-@Suite("Storage's completions wake the event loop only where somebody waits for them")
+@Suite("Storage's completions wake the event loop only if a replica waits for them")
 struct StorageMailboxTests {
     private let mailbox = StorageMailbox()
     private let notified = Notified()
@@ -39,7 +39,7 @@ struct StorageMailboxTests {
         #expect(mailbox.take().map(\.ordinal) == [1])
     }
 
-    @Test func aReplicaInThePlaceOfARemovedOneStartsAnew() {
+    @Test func aReplicaInheritsNothingFromARemovedOne() {
         #expect(!mailbox.expect(onlyCommits, of: 0))
         mailbox.post(applied(1), from: 0)
         mailbox.discard(0)
@@ -48,7 +48,7 @@ struct StorageMailboxTests {
         #expect(count == 1)
     }
 
-    @Test func whatNobodyWaitsForComesWithTheNextInItsOrder() {
+    @Test func anUnawaitedCompletionComesInOrderWithTheNext() {
         #expect(!mailbox.expect(onlyCommits, of: 0))
         mailbox.post(applied(1), from: 0)
         #expect(count == 0)

@@ -24,7 +24,7 @@ struct TableHashVotesTests {
         #expect(vote(3, 8, 5) == .init())
     }
 
-    @Test mutating func whoeverDiffersIsNamedWheneverItVotes() {
+    @Test mutating func aDifferingNodeIsNamedWheneverItVotes() {
         #expect(vote(1, 8, 6) == .init())
         #expect(vote(2, 8, 5) == .init())
         #expect(vote(3, 8, 5) == .init(agreement: TableHash(slot: Slot(8), value: 5), differing: [nodes[0]]))
@@ -33,7 +33,7 @@ struct TableHashVotesTests {
         #expect(vote(3, 16, 7, at: 2_000) == .init(agreement: nil, differing: [nodes[2]]))
     }
 
-    @Test mutating func atMostOneASecondUnlessSomebodyDiffers() {
+    @Test mutating func atMostOneASecondUnlessATableDiffers() {
         _ = vote(1, 8, 5)
         #expect(vote(2, 8, 5).agreement != nil)
         _ = vote(1, 16, 5, at: 10)

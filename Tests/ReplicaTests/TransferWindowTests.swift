@@ -29,7 +29,7 @@ struct TransferWindowTests {
         #expect(window { pieces in .milliseconds(1 + 50 * Int64(pieces)) } <= 2 * TransferWindow.least)
     }
 
-    @Test func whoeverDropsRequestsIsAskedForFewer() {
+    @Test func aPeerThatDropsRequestsIsAskedForFewer() {
         var now = Instant.zero
         var window = TransferWindow(at: now)
         for round in 1...9 as ClosedRange<UInt64> {

@@ -12,11 +12,11 @@ final class Life: TimingPort {
     private(set) var isOver = false
     private var isPaused = false
     private var backlog: [() -> Void] = []
-    private var isTurnAsked = false
+    private var isIterationRequested = false
     private var wakeNumber: UInt64 = 0
 
     // Counters that detect a shard that spins without progress.
-    private var idleTurns = 0
+    private var idleIterations = 0
     private var windowStart = Instant.zero
     private var windowWakes = 0
 
@@ -42,7 +42,7 @@ final class Life: TimingPort {
     func perform(_ body: @escaping () -> Void) {
         if isOver { return }
         if isPaused { return backlog.append(body) }
-        idleTurns = 0
+        idleIterations = 0
         body()
     }
 
@@ -75,15 +75,15 @@ final class Life: TimingPort {
     func random() -> UInt64 { world.random.next() }
 
     func requestIteration() {
-        guard !isTurnAsked else { return }
-        isTurnAsked = true
+        guard !isIterationRequested else { return }
+        isIterationRequested = true
         world.after(world.random.span(1...30)) { [weak self] in
             guard let self else { return }
-            let idle = idleTurns
+            let idle = idleIterations
             perform { [unowned self] in
-                isTurnAsked = false
-                idleTurns = idle + 1
-                if idleTurns > 60 { world.fail("\(machine.node) asks for turn after turn, and nothing happens") }
+                isIterationRequested = false
+                idleIterations = idle + 1
+                if idleIterations > 60 { world.fail("\(machine.node) keeps requesting iterations, and nothing happens") }
                 server.endIteration()
             }
         }
