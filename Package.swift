@@ -29,15 +29,16 @@ func library(_ name: String, _ dependencies: [Target.Dependency] = [], resources
     .target(name: name, dependencies: dependencies, resources: resources, swiftSettings: strict)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name + "Tests", dependencies: dependencies, swiftSettings: strict)
+func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+    .testTarget(name: name + "Tests", dependencies: dependencies, exclude: exclude, swiftSettings: strict)
 }
 
 let package = Package(
     name: "decree",
     products: [.executable(name: "decree", targets: ["DecreeCLI"]), .library(name: "Decree", targets: ["Decree"])]
         // For Benchmarks, which is a package of its own.
-        + ["Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map { .library(name: $0, targets: [$0]) },
+        + [.library(name: "KeyValue", targets: ["RESP", "Rows", "Commands", "ShardState"])]
+        + ["Paxos", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map { .library(name: $0, targets: [$0]) },
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
@@ -55,50 +56,60 @@ let package = Package(
         library("Randomness"),
         library("Hashing"),
         library("Processes"),
-        library("RESP"),
+        library("RESP", [nioCore]),
         library("Measurements"),
         library("Paxos", ["Hashing", collections]),
-        library("KeyValue", ["Randomness", "Hashing"]),
+        library("Rows", ["Hashing"]),
+        library("RDB", ["Rows", "RESP"]),
+        library("Commands", ["Randomness", "Hashing", "RESP", "Rows", "RDB"]),
+        library("ShardState", ["Randomness", "Hashing", "RESP", "Rows", "Commands"]),
         library("Sharding", ["Paxos", "Hashing"]),
-        library("Wire", ["Hashing", "Paxos", "KeyValue", "Sharding", nioCore]),
-        library("Replica", ["Paxos", "KeyValue", "Sharding", collections]),
-        library("Routing", ["Paxos", "KeyValue", "Sharding", "Replica", collections]),
+        library("Wire", ["Hashing", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
+        library("Replica", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", collections]),
+        library("Routing", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections]),
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         library("SQLite", ["CSQLite"]),
         library("Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
-        library("Storage", ["Measurements", "Hashing", "Paxos", "KeyValue", "Replica", "SQLite", "Migrations", collections, heap]),
+        library(
+            "Storage",
+            ["Measurements", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Replica", "SQLite", "Migrations", collections, heap]),
         library("Loops", [nioCore, nioPosix]),
         library("Sockets", ["Sharding", nioCore, nioPosix]),
         library("Encryption", ["Sharding", crypto, nioCore, nioSSL, x509, asn1]),
-        library("Transport", ["Paxos", "KeyValue", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore, nioPosix]),
+        library(
+            "Transport",
+            ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore, nioPosix]),
         // Lua comes from the system, and is linked into the program.
         .target(name: "CLua", linkerSettings: [.linkedLibrary(":liblua5.1.a"), .linkedLibrary("m")]),
+        library("Scripting", ["CLua", "Hashing", "RESP", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", nioCore]),
         library(
             "Gateway",
             [
-                "CLua", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "KeyValue", "Sharding", "Sockets", "Encryption",
+                "Scripting", "Hashing", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "Rows", "Commands", "ShardState",
+                "Sharding", "Sockets", "Encryption",
                 collections,
                 crypto,
                 nioCore, nioPosix,
             ]),
         library("HTTP", ["Sharding", "Sockets", nioCore, nioPosix, nioHTTP]),
         library("StatusPage", resources: [.embedInCode("files")]),
-        library("ClusterFile", ["Paxos", "KeyValue", "Sharding", "Gateway", yams]),
+        library("ClusterFile", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Gateway", yams]),
         library(
             "Node",
             [
-                "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage", "Sockets", "Transport", "Gateway",
-                "Encryption", "Processes", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops", "ClusterFile",
+                "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage", "Sockets",
+                "Transport", "Gateway",
+                "Encryption", "Processes", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops", "ClusterFile", "Scripting",
                 nioCore, nioPosix, logging,
             ]),
         library(
             "Operator",
             [
-                "Paxos", "KeyValue", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
+                "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
                 nioCore, nioPosix, nioSSL,
             ]),
         // The only target with a public interface.
-        library("Decree", ["KeyValue", "Sharding", "Replica", "Gateway", "ClusterFile", "Node", logging, lifecycle]),
+        library("Decree", ["Rows", "Commands", "ShardState", "Sharding", "Replica", "Gateway", "ClusterFile", "Node", logging, lifecycle]),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
         .systemLibrary(name: "CEpoll"),
         library("Bench", ["Randomness", "Processes", "RESP", "CEpoll", collections, arguments]),
@@ -110,42 +121,55 @@ let package = Package(
         library(
             "Simulator",
             [
-                "Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage", "FaultVFS",
-                "Linearizability", "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node", "Operator",
+                "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage",
+                "FaultVFS",
+                "Linearizability", "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node", "Operator", "Scripting",
                 nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
-        library("Explorer", ["Paxos", "KeyValue"]),
+        library("Explorer", ["Paxos", "Rows", "Commands", "ShardState"]),
         .executableTarget(name: "decree-explore", dependencies: ["Explorer", arguments], swiftSettings: strict),
 
         tests("Measurements", ["Measurements"]),
         tests("HTTP", ["HTTP", "Sharding", nioCore, nioPosix]),
         tests("Paxos", ["Randomness", "Hashing", "Paxos"]),
-        tests("KeyValue", ["Randomness", "KeyValue"]),
+        tests(
+            "ShardState", ["Randomness", "Hashing", "RESP", "Rows", "Commands", "ShardState", nioCore], exclude: ["released-entries.txt"]),
         tests("Sharding", ["Sharding", "Paxos"]),
-        tests("Wire", ["Randomness", "Fuzzing", "Wire", "Paxos", "KeyValue", "Sharding", nioCore]),
-        tests("Replica", ["Replica", "Routing", "Paxos", "KeyValue", "Sharding", "Linearizability", "Simulator"]),
-        tests("Storage", ["Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "KeyValue"]),
+        tests("Wire", ["Randomness", "Fuzzing", "Wire", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
+        tests(
+            "Replica",
+            ["Replica", "Routing", "Paxos", "RESP", "Rows", "Commands", "ShardState", "Sharding", "Linearizability", "Simulator"]),
+        tests(
+            "Storage",
+            ["Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "RESP", "Rows", "Commands", "ShardState"]),
         tests("Sockets", ["Sockets", "Sharding", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
         tests("Encryption", ["Randomness", "Encryption", "Sharding", nioCore]),
-        tests("Transport", ["Encryption", "KeyValue", "Transport", "Wire", "Replica", "Sharding", "Sockets", "Paxos", nioCore, nioPosix]),
+        tests(
+            "Transport",
+            [
+                "Encryption", "Rows", "Commands", "ShardState", "Transport", "Wire", "Replica", "Sharding", "Sockets", "Paxos", nioCore,
+                nioPosix,
+            ]),
         tests(
             "Gateway",
             [
-                "Randomness", "Fuzzing", "Measurements", "Gateway", "Loops", "Replica", "Routing", "KeyValue", "Paxos", "Sharding", nioCore,
+                "Randomness", "Fuzzing", "Hashing", "Measurements", "RESP", "RDB", "Scripting", "Gateway", "Loops", "Replica", "Routing",
+                "Rows", "Commands", "ShardState", "Paxos", "Sharding", nioCore,
                 nioPosix,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         tests("ClusterFile", ["ClusterFile", "Sharding", "Paxos"]),
         tests("Node", ["Node", "ClusterFile", "Sharding"]),
-        tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "KeyValue", "Sharding", "Paxos"]),
+        tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "Rows", "Commands", "ShardState", "Sharding", "Paxos"]),
         tests("Decree", ["Decree", logging, lifecycle, signals]),
         tests("Bench", ["Randomness", "Bench", arguments]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
         tests("Cluster", ["Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments]),
         tests("Simulator", ["Simulator"]),
         tests("Explorer", ["Explorer"]),
-        tests("FaultVFS", ["Randomness", "FaultVFS", "SQLite", "Storage", "Simulator", "Replica", "Paxos", "KeyValue"]),
+        tests(
+            "FaultVFS", ["Randomness", "FaultVFS", "SQLite", "Storage", "Simulator", "Replica", "Paxos", "Rows", "Commands", "ShardState"]),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -15,7 +15,7 @@ let outerModulePackage = String(
             return isAllowed ? scalar : "_"
         }))
 
-let measured = ["Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map {
+let measured = ["Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Storage"].map {
     Target.Dependency.product(name: $0, package: outer)
 }
 

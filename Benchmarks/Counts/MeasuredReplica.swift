@@ -1,5 +1,5 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
 import Replica
 import Storage

@@ -1,12 +1,12 @@
 import Benchmark
-import Gateway
+import RESP
 
 /// Finding the requests of a pipeline, and their arguments, in what a client has sent.
 func registerRequests() {
     let requests = 64
     let bytes = (1...UInt64(requests)).flatMap { bulkStrings([Array("SET".utf8), Sample.key($0), Sample.value]) }
     Benchmark.register("resp-scan-64", [.allocations]) {
-        var scanner = RequestScanner(limits: GatewayLimits())
+        var scanner = RequestScanner()
         // Room for a request's arguments is made with a client's first.
         try scan(bytes, with: &scanner, expecting: requests)
         let counts = try Counts.of { try scan(bytes, with: &scanner, expecting: requests) }

@@ -1,5 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
+import Rows
+import ShardState
 import Sharding
 
 /// The commands of a load as `decree bench` sends it: keys of 16 bytes, values of 256.
@@ -23,7 +25,7 @@ enum Sample {
         let mutation =
             slot == 1
             ? Mutation.openSession(timeToLive: 1 << 40)
-            : Mutation.set(key: key(slot), value: value, condition: .always, returnsPrevious: false)
+            : Mutation.write(SetString(key: key(slot), value: value))
         return SessionCommand(session: session, sequence: slot, answeredBelow: slot > 64 ? slot - 64 : 1, mutation: mutation).bytes
     }
 

@@ -1,6 +1,6 @@
 import Benchmark
-import KeyValue
 import Replica
+import ShardState
 import Storage
 
 /// What is chosen is applied in memory, and written into the table's file 4,096 entries at a time; reads are of keys that exist.

@@ -1,5 +1,5 @@
-import KeyValue
 import Paxos
+import ShardState
 import Sharding
 
 extension ClusterFile {

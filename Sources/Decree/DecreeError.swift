@@ -1,5 +1,5 @@
 import ClusterFile
-import KeyValue
+import Commands
 import Node
 import Replica
 
@@ -45,7 +45,7 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
             .libraryExists,
             .functionExists, .fieldNotAnInteger, .fieldNotADecimal, .scoreNotANumber, .scoresNotNumbers, .indexOutOfRange, .noGroup,
             .groupExists, .streamIDTooSmall, .streamBehindLast, .streamBehindRemoved, .streamCountTooSmall, .streamFull,
-            .streamMissing:
+            .streamMissing, .notAHyperLogLog, .noCenterMember:
             self.init(.refused, "the command can't be carried out: \(failure)")
         }
     }

@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Node
 import Replica
+import ShardState
 import Sharding
 
 /// The keys and values of a cluster, for the program that runs one of its nodes. Any key can be asked for, wherever its shard is led.
@@ -41,7 +42,7 @@ public struct DecreeStore: Sendable {
     /// Deletes a key. Returns whether there was one.
     @discardableResult
     public func delete(_ key: String) async throws(DecreeError) -> Bool {
-        try await execute(.mutation(.delete(keys: [bytes(of: key)]))) == .integer(1)
+        try await execute(.mutation(.write(DeleteKeys(keys: [bytes(of: key)])))) == .integer(1)
     }
 
     /// Reads and writes several keys of one shard in a serializable transaction.

@@ -1,5 +1,6 @@
+import Commands
 import Gateway
-import KeyValue
+import ShardState
 
 /// What one transaction has read so far, and what it is going to write. `DecreeStore.transaction` makes it.
 public struct DecreeTransaction: Sendable {
@@ -9,9 +10,8 @@ public struct DecreeTransaction: Sendable {
         let timeToLive: TimeToLive
 
         func mutation(of key: [UInt8]) -> Mutation {
-            guard let value else { return .delete(keys: [key]) }
-            guard timeToLive != .unlimited else { return .set(key: key, value: value, condition: .always, returnsPrevious: false) }
-            return .setForTime(key: key, value: value, condition: .always, returnsPrevious: false, timeToLive)
+            guard let value else { return .write(DeleteKeys(keys: [key])) }
+            return .write(SetString(key: key, value: value, timeToLive: timeToLive == .unlimited ? nil : timeToLive))
         }
     }
 

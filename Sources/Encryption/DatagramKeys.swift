@@ -96,9 +96,9 @@ package struct DatagramSealer {
 /// Decrypts the datagrams of one peer, each once.
 package struct DatagramOpener {
     package enum Refusal: Error {
-        /// Of an earlier process, or of somebody else.
+        /// The key belongs to an earlier process, or to another sender.
         case unknownKey
-        /// It was changed on its way, or somebody without the key has made it.
+        /// The datagram was altered in transit, or its sender lacks the key.
         case forged
         /// It has come before, or is too old to tell.
         case replayed

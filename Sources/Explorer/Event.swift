@@ -2,16 +2,17 @@ import Paxos
 
 /// An event at one replica.
 enum Event: Hashable, Sendable {
-    /// The replica's election timeout ends, without leader contact or during its own candidacy.
+    /// The replica's election timeout expires: it has had no leader contact, or its own candidacy has not succeeded.
     case timeOut
     case heartbeat
     /// The heartbeat for the quiescent groups of the replica's node is due.
     case nodeHeartbeat
     case command
-    /// The first writes that wait are synced, as many as this number says.
+    /// The disk syncs the oldest pending writes. The value is their count.
     case sync(Int)
     case apply
-    /// The replica crashes and starts again. The first `kept` writes that waited had reached the disk. `keepsTable` says whether the table had.
+    /// The replica crashes and starts again. The oldest `kept` pending writes survive. If `keepsTable` is false, the table falls back
+    /// to the ledger's chosen index.
     case restart(kept: Int, keepsTable: Bool)
     /// The ledger has read rows that a peer asked for.
     case ledgerRead
@@ -20,9 +21,9 @@ enum Event: Hashable, Sendable {
     /// The table has answered the read.
     case tableAnswers
     case handover
-    /// An operator asks the leader for the scenario's next members.
+    /// An operator asks the leader to change the membership to `Scenario.nextMembers`.
     case membersWanted
-    /// A message arrives. This is its number in the vocabulary.
+    /// A message arrives. The value is its index in `Vocabulary.messages`.
     case receive(Int)
 }
 

@@ -134,7 +134,7 @@ extension Scenario {
 
     // MARK: Members
 
-    /// The next slot still needs a majority of all three, and the one behind it only n1.
+    /// The next slot still needs a majority of all three, and the slot after it needs only n1.
     static let fewerMembers = Scenario(
         name: "fewer-members",
         summary: "n1 leads, becomes the only member with n3's vote, and takes two commands; n2, which has not heard of that, stands",

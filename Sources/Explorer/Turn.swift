@@ -157,7 +157,7 @@ extension Turn {
     private mutating func beginRead(_ required: Int) throws(Violation) {
         guard let ballot = state.group.leads else { return }
         state.reads += 1
-        // Much may happen within one unit of time. What was sent earlier in it must not count as sent after the read arrived.
+        // Much may happen within one unit of time. A message sent earlier in it must not count as sent after the read arrived.
         state.read = ReplicaState.Read(
             ballot: ballot, arrivedAt: now + TimeSpan(nanoseconds: 1), needs: state.group.chosenUpTo, required: Slot(UInt64(required)))
         settleRead()

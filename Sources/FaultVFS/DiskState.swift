@@ -72,7 +72,7 @@ struct DiskState {
         beginLife()
     }
 
-    /// Starts the process again. What was not synced stays in the machine's cache.
+    /// Starts the process again. Unsynced data stays in the machine's cache.
     mutating func beginLife() {
         life += 1
         isHalted = false

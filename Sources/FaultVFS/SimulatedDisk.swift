@@ -69,7 +69,7 @@ package final class SimulatedDisk: Sendable {
         state.withLock { state in state.names.names[path].flatMap { state.file($0)?.contents.count } ?? 0 }
     }
 
-    /// Whether a loss of power would take nothing from a file. What was cut off may still come back. True if there is no such file.
+    /// Whether a loss of power would take nothing from a file. Truncated bytes may still come back. True if there is no such file.
     package func isSynced(_ path: String) -> Bool {
         state.withLock { state in state.names.names[path].map { state.isSynced($0) } ?? true }
     }

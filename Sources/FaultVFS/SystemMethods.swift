@@ -66,7 +66,7 @@ extension sqlite3_vfs {
             guard let vfs = system(vfs), let name else { return IOError.access.code }
             let path = String(cString: name)
             do throws(DiskError) {
-                // As in SQLite's unix VFS, an empty file does not exist, and whoever may read may write.
+                // As in SQLite's unix VFS, an empty file does not exist, and a readable file is also writable.
                 let exists = try vfs.process.inspect { (state) in
                     state.names.names[path].flatMap { state.file($0) }.map { flags != SQLITE_ACCESS_EXISTS || !$0.contents.isEmpty }
                         ?? false

@@ -21,7 +21,7 @@ package struct ClientFlow {
         /// The client is behind with taking its replies, and there is no room for more.
         case output
         /// Many requests had waited, or an event loop is behind. The rest of them are taken a moment later.
-        case turn
+        case yielding
         /// The client's last request has been taken.
         case end
     }
@@ -46,7 +46,7 @@ package struct ClientFlow {
     /// Commands of the last read, and those of them that were refused at once.
     private var takenCount = 0
     private var refusedCount = 0
-    /// As of the beginning of the turn.
+    /// As of the beginning of the batch.
     private var takenBefore = 0
 
     package init(outstandingMax: Int, waitingInputBytesMax: Int) {
@@ -76,12 +76,12 @@ package struct ClientFlow {
 
     // MARK: Taking requests
 
-    package mutating func beginTurn() { takenBefore = takenCount }
+    package mutating func beginBatch() { takenBefore = takenCount }
 
     /// Nil where nothing but a lack of room for replies can keep the next request from being looked at.
     /// - Parameter hasNext: it has been read already, and waited.
     package func reasonToPause(hasNext: Bool, owedReplies: Int) -> Pause? {
-        if takenCount - takenBefore >= outstandingMax { return .turn }
+        if takenCount - takenBefore >= outstandingMax { return .yielding }
         if isLastTaken { return .end }
         if hasNext, underway > 0 { return .kind }
         if kind == .procedure, underway >= Self.proceduresMax { return .outstanding }
@@ -117,7 +117,7 @@ package struct ClientFlow {
         if isWaiting, pause != .end { return false }
         return switch pause {
         case .input: true
-        case .kind, .outstanding, .turn: waitingBytes < waitingInputBytesMax
+        case .kind, .outstanding, .yielding: waitingBytes < waitingInputBytesMax
         // A client that is being closed may send what it likes: it is dropped.
         case .end: true
         // Many a client reads no reply before it has written its last request: not to read from it would stop both.

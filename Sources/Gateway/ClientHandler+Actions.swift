@@ -1,7 +1,12 @@
-import KeyValue
+import Commands
+import Hashing
 import NIOCore
+import RESP
 import Replica
 import Routing
+import Rows
+import Scripting
+import ShardState
 import Synchronization
 
 /// Carries out what the client has asked for.
@@ -9,7 +14,7 @@ extension ClientHandler {
     func perform(_ action: Action, _ client: ClientState) {
         guard !gateway.pauses(action) else {
             next = action
-            return gateway.letWaitForPause(self)
+            return gateway.scheduler.pause(self)
         }
         flow.took()
         isSilent = client.takeSilence()
@@ -37,7 +42,7 @@ extension ClientHandler {
             let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] in completed(sequence, $0, isQuery: false) }
             ring.set(shard: shard, of: sequence)
         case .blocked(let request):
-            guard let sequence = begin(action, .alone, request.form, client) else { return }
+            guard let sequence = begin(action, .alone, request.formAfterWaiting, client) else { return }
             waiting.blocked = waiting.next
             let command = BlockedCommand(request, gateway: gateway) { [self] result in
                 blocked = nil
@@ -61,14 +66,13 @@ extension ClientHandler {
                 completed(sequence, watched(keys, reply, client, number: number), isQuery: true)
             }
         case .execute(let transaction): execute(transaction, action, client)
-        case .procedure(let procedure):
+        case .procedure(let request, let keys):
             guard let sequence = begin(action, .procedure, .value, client) else { return }
-            // The client's rights may have changed while the request waited.
+            let version = UInt8(client.version.rawValue)
+            // The client's ACL rules may have changed while the request waited, so its user is looked up only now.
             run(
-                Procedure(
-                    watched: procedure.watched, requests: procedure.requests, database: procedure.database,
-                    isTransaction: procedure.isTransaction, replyVersion: procedure.replyVersion, keys: procedure.keys,
-                    user: client.restrictedName ?? procedure.user), sequence)
+                Procedure(requests: [request], database: client.database, replyVersion: version, keys: keys, user: client.restrictedName),
+                sequence)
         case .loadScript(let source):
             guard let sequence = begin(action, .query, .value, client) else { return }
             loadScript(source, sequence)
@@ -77,7 +81,7 @@ extension ClientHandler {
             guard let sequence = begin(action, .alone, .value, client) else { return }
             loadLibrary(source, replaces: replaces, sequence)
         case .administration(let request):
-            // Answered in its turn like a query.
+            // It keeps its order with the writes around it, like a query.
             guard let sequence = begin(action, .query, .value, client) else { return }
             gateway.service.administer(request) { [self] in completed(sequence, Reply($0)) }
         case .keys(let pattern, let database):
@@ -90,8 +94,8 @@ extension ClientHandler {
         }
     }
 
-    /// The place of a command's reply; nil where the command must wait.
-    private func begin(_ action: Action, _ kind: ClientFlow.Kind, _ form: OutcomeForm, _ client: ClientState) -> Int? {
+    /// The sequence number of a command's reply; nil where the command must wait.
+    private func begin(_ action: Action, _ kind: ClientFlow.Kind, _ form: ReplyForm, _ client: ClientState) -> Int? {
         guard flow.begin(kind) else {
             next = action
             return nil
@@ -139,7 +143,7 @@ extension ClientHandler {
     /// A transaction that only reads travels as a query, and has to keep its order with the writes around it like one.
     private func execute(_ queued: QueuedTransaction, _ action: Action, _ client: ClientState) {
         guard let interpreter else { return }
-        let parts = queued.hasScripts ? [] : queued.requests.map(interpreter.part)
+        let parts = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
         let writes = parts.contains { if case .command(.mutation, _) = $0 { true } else { false } }
         let isPlain = !parts.contains(where: \.isDeferred)
         let kind: ClientFlow.Kind = queued.hasScripts ? .procedure : writes ? .mutation : isPlain ? .query : .alone
@@ -177,14 +181,14 @@ extension ClientHandler {
             if holdsRequests { isGathering = false }
             return completed(sequence, reply, isQuery: isQuery)
         }
-        var missing: [(place: Int, reply: GatheredReply)] = []
+        var missing: [(index: Int, reply: GatheredReply)] = []
         // What does not concern keys is done once the rest has happened.
-        let replies = parts.indices.map { place -> TransactionReply in
-            switch parts[place] {
+        let replies = parts.indices.map { index -> TransactionReply in
+            switch parts[index] {
             case .command(_, let form): .outcome(form)
             case .reply(let reply): .known(reply)
             case .publication(let publication): .known(.integer(Int64(gateway.publish(publication))))
-            case .other(let request): .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((place, $0)) } })
+            case .other(let request): .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
             }
         }
         func finish(_ replies: [TransactionReply]) {
@@ -194,9 +198,9 @@ extension ClientHandler {
         }
         guard !missing.isEmpty else { return finish(replies) }
         var (all, missingCount) = (replies, missing.count)
-        for (place, gathered) in missing {
+        for (index, gathered) in missing {
             gathered.completion = { reply in
-                all[place] = .known(reply)
+                all[index] = .known(reply)
                 missingCount -= 1
                 if missingCount == 0 { finish(all) }
             }
@@ -220,19 +224,19 @@ extension ClientHandler {
     }
 
     private func loadScript(_ source: [UInt8], _ sequence: Int) {
-        guard let engine = gateway.scriptEngine else { return completed(sequence, .error("ERR this node runs no scripts")) }
+        guard let engine = gateway.scripts.engine else { return completed(sequence, .error("ERR this node runs no scripts")) }
         let hash = SHA1.hexadecimal(source)
         // The next request may name the script by its hash, which is looked up as soon as the request is taken.
         isGathering = true
         engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] error in
             isGathering = false
-            if error == nil { gateway.remember(source) }
+            if error == nil { gateway.scripts.add(source) }
             completed(sequence, error.map { .written($0) } ?? .bulk(hash))
         }
     }
 
     private func loadLibrary(_ source: [UInt8], replaces: Bool, _ sequence: Int) {
-        guard let engine = gateway.scriptEngine else { return completed(sequence, .error("ERR this node runs no scripts")) }
+        guard let engine = gateway.scripts.engine else { return completed(sequence, .error("ERR this node runs no scripts")) }
         engine.library(source, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] loaded in
             switch loaded {
             case .error(let error): completed(sequence, .written(error))
@@ -256,13 +260,13 @@ extension ClientHandler {
         let keys: [[UInt8]] =
             switch request {
             case .command(let command): command.keys.all
-            case .localQuery(let query): Command.query(query).keys.all
+            case .localQuery(let query): query.keys.all
             default: []
             }
         return gateway.reads(keys, client) ? keys : []
     }
 
-    /// A key may have changed after the leader has read it, and before its reply came: the client is told of that once more, after the reply.
+    /// A key may have changed after the leader has read it, and before its reply came. So the client gets a second invalidation after the reply.
     private func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {
         let changed = gateway.shared.clients.withLock { clients in keys.filter { clients.tracking.hasChanged($0, since: client.id) } }
         guard !changed.isEmpty, let mode = client.tracking else { return }
@@ -287,11 +291,11 @@ extension ClientHandler {
         if replyBytes + message.readableBytes > SharedBound.uncountedBytes {
             countHeld()
             let isWithinBound = replyBytes + message.readableBytes <= gateway.limits.subscriberBytesMax
-            guard isWithinBound, gateway.hasRoom(for: message.readableBytes, besides: replyBytes) else { return cutOff() }
+            guard isWithinBound, hasRoom(for: message.readableBytes) else { return cutOff() }
         }
         output.newest.writeImmutableBuffer(message)
         output.cut()
-        requestTurn()
+        scheduleProcessing()
     }
 
     /// The client does not keep up with the messages. Those that wait are still sent, and then why no more come.
@@ -299,6 +303,6 @@ extension ClientHandler {
         gateway.counters.cutSubscribers += 1
         if let client { gateway.unsubscribeFromAll(client) }
         end(with: "ERR more than \(gateway.limits.subscriberBytesMax) bytes of messages were waiting for this client: it has missed some")
-        requestTurn()
+        scheduleProcessing()
     }
 }

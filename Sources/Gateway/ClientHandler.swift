@@ -1,8 +1,9 @@
+import Commands
 import Loops
 package import NIOCore
 import Paxos
+import RESP
 import Replica
-import Sharding
 
 /// One client's connection.
 ///
@@ -32,12 +33,12 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// When the request that is being taken was taken, and a copy of it for as long as it is not answered.
     var takenAt = NIODeadline.uptimeNanoseconds(0)
     var copies = RequestCopies()
-    var copy: RequestCopies.Place?
+    var copy: RequestCopies.Handle?
     /// The client wants no reply to the command that is being taken.
     var isSilent = false
     private var estimate: ReplyEstimate
     var output: ReplyOutput
-    /// The command that waits for its turn.
+    /// The command with which the client is blocked.
     var blocked: BlockedCommand?
     var waiting = WaitingRequests()
     /// Work on a request goes on elsewhere, and later ones have to see its effects. They are not taken meanwhile.
@@ -45,7 +46,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private var isReading = false
     private var isTaking = false
-    private var isTurnRequested = false
+    private var isScheduled = false
     private var isReadHeldBack = false
     /// A reply that must reach the client has found no room.
     private var isOverBound = false
@@ -61,7 +62,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     package init(gateway: Gateway, isAlone: Bool = false) {
         self.isAlone = isAlone
         self.gateway = gateway
-        scanner = RequestScanner(limits: gateway.limits)
+        scanner = RequestScanner(limits: gateway.limits.request)
         flow = ClientFlow(outstandingMax: gateway.limits.outstandingMax, waitingInputBytesMax: gateway.limits.waitingInputBytesMax)
         output = ReplyOutput(pieceBytesMax: gateway.limits.heldOutputBytes)
         estimate = gateway.replyEstimate
@@ -82,7 +83,7 @@ package final class ClientHandler: ChannelDuplexHandler {
             interpreter = CommandInterpreter(gateway: gateway, client: client)
         } else {
             end(with: "ERR max number of clients reached")
-            turn()
+            process()
         }
     }
 
@@ -92,16 +93,16 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // The socket has failed: there is nobody left to tell.
+        // The socket has failed, so no reply can reach the client.
         context.close(promise: nil)
     }
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
-            // Who waits for an element and sends no more has mostly gone.
+            // Treat a blocked client's half-close as a disconnect.
             if blocked != nil { return context.close(promise: nil) }
             flow.inputClosed()
-            turn()
+            process()
         }
     }
 
@@ -126,8 +127,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     package func channelReadComplete(context: ChannelHandlerContext) {
         isReading = false
-        if flow.readCompleted() { gateway.letWait(self) }
-        turn()
+        if flow.readCompleted() { gateway.scheduler.throttle(self) }
+        process()
     }
 
     package func read(context: ChannelHandlerContext) {
@@ -141,17 +142,17 @@ package final class ClientHandler: ChannelDuplexHandler {
                 stall?.cancel()
                 stall = nil
             }
-            requestTurn()
+            scheduleProcessing()
         } else {
             watchForStall(context)
         }
     }
 
-    // MARK: - Turns
+    // MARK: - Processing
 
-    /// Takes what requests it may, sends what replies there are.
-    func turn() {
-        isTurnRequested = false
+    /// Takes as many requests as the limits allow, and sends the replies that are ready.
+    func process() {
+        isScheduled = false
         guard context != nil else { return }
         takeRequests()
         flush()
@@ -159,8 +160,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         // A flush may have ended it.
         guard let context else { return }
         if isOverBound { return abandon(context) }
-        if flow.pause == .output { isOutputBehind ? waitForRoom(context) : requestTurn() }
-        if flow.pause == .turn { gateway.letOthersGoFirst(self) }
+        if flow.pause == .output { isOutputBehind ? waitForRoom(context) : scheduleProcessing() }
+        if flow.pause == .yielding { gateway.scheduler.yieldToOthers(self) }
         closeIfDone(context)
         if isReadHeldBack, mayRead {
             isReadHeldBack = false
@@ -168,10 +169,10 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
     }
 
-    func requestTurn() {
-        guard !isTurnRequested, !isReading, !isTaking, context != nil else { return }
-        isTurnRequested = true
-        gateway.requestTurn(for: self)
+    func scheduleProcessing() {
+        guard !isScheduled, !isReading, !isTaking, context != nil else { return }
+        isScheduled = true
+        gateway.scheduler.schedule(self)
     }
 
     /// No further request is taken; what is outstanding is still answered, and then the connection is closed.
@@ -180,32 +181,32 @@ package final class ClientHandler: ChannelDuplexHandler {
         next = nil
         input = ByteBuffer()
         countHeld()
-        requestTurn()
+        scheduleProcessing()
     }
 
     func hasWaited() {
         flow.hasWaited()
-        turn()
+        process()
     }
 
     func closeNow() { context?.close(promise: nil) }
 
     private var mayRead: Bool {
         flow.mayRead(waitingBytes: input.readableBytes) {
-            gateway.shared.waitingRequests.allowsMore(than: input.readableBytes, clients: gateway.connectedClients)
+            memory.requests.allowsMore(than: input.readableBytes, clients: gateway.connectedClients)
         }
     }
 
     // MARK: - Requests
 
     private func takeRequests() {
-        // Most turns only send a reply.
+        // Most calls only send a reply.
         if input.readableBytes == 0, next == nil, flow.pause == .input { return }
         guard !isTaking, context != nil, let interpreter else { return }
         isTaking = true
         defer { isTaking = false }
         takenAt = gateway.eventLoop.now
-        flow.beginTurn()
+        flow.beginBatch()
         repeat {
             flow.pauses(for: flow.reasonToPause(hasNext: next != nil, owedReplies: ring.count) ?? waitForLoops ?? lackOfRoom ?? .input)
             guard flow.pause == .input else { break }
@@ -218,9 +219,9 @@ package final class ClientHandler: ChannelDuplexHandler {
         if input.readableBytes == 0 || flow.isLastTaken { input = ByteBuffer() }
     }
 
-    /// Nothing is taken behind a blocked command: AUTH would change whose rights it waits with.
+    /// No request is taken after a blocked command: AUTH would change the user for whom that command waits.
     private var waitForLoops: ClientFlow.Pause? {
-        isGathering || blocked != nil ? .outstanding : gateway.loop.all.isAnyBehind ? .turn : nil
+        isGathering || blocked != nil ? .outstanding : gateway.loop.all.isAnyBehind ? .yielding : nil
     }
 
     private var lackOfRoom: ClientFlow.Pause? {
@@ -233,7 +234,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         let bytes = replyBytes + expectedBytes
         guard bytes > SharedBound.uncountedBytes else { return false }
         countHeld()
-        return !gateway.shared.waitingReplies.allowsMore(than: bytes, clients: gateway.connectedClients)
+        return !memory.replies.allowsMore(than: bytes, clients: gateway.connectedClients)
     }
 
     /// Nil where there is no whole request.
@@ -282,7 +283,9 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// A request that is half here takes memory: the gateway bounds the sum over its clients.
     private func boundUnfinished() {
-        guard counted.unfinishedRequest > 0, gateway.unfinishedBytes > gateway.limits.unfinishedBytesMax, !flow.isLastTaken else { return }
+        guard counted.unfinishedRequest > 0, memory.unfinishedRequestBytes > gateway.limits.unfinishedBytesMax, !flow.isLastTaken else {
+            return
+        }
         end(with: "BUSY unfinished requests of all clients take more than \(gateway.limits.unfinishedBytesMax) bytes")
         input = ByteBuffer()
         countHeld()
@@ -290,10 +293,15 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     // MARK: - What is held
 
+    private var memory: ClientMemory { gateway.shared.memory }
+
+    func hasRoom(for byteCount: Int) -> Bool { memory.hasRoom(for: byteCount, besides: replyBytes, clients: gateway.connectedClients) }
+
     /// Replies that the client has not taken.
     var replyBytes: Int { output.heldBytes + ring.heldBytes }
 
-    /// Of replies to what is under way. Idle workers must not use up the room of other clients, so a blocked command does not count.
+    /// The estimated size of the replies to commands in flight. Idle workers must not use up the room of other clients, so a blocked
+    /// command does not count.
     private var expectedBytes: Int { blocked == nil ? flow.underway * estimate.bytes : 0 }
 
     /// Brings the gateway's sums up to date.
@@ -312,11 +320,11 @@ package final class ClientHandler: ChannelDuplexHandler {
         let earlier = counted
         counted = held
         client?.heldBytes = held
-        gateway.count(held, insteadOf: earlier)
+        if memory.count(held, insteadOf: earlier) { gateway.onEveryLoop { $0.scheduler.memoryFreed() } }
     }
 
     private func waitForRoom(_ context: ChannelHandlerContext) {
-        gateway.letWaitForRoom(self)
+        gateway.scheduler.waitForMemory(self)
         watchForStall(context)
     }
 
@@ -339,7 +347,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard replyBytes + byteCount > SharedBound.uncountedBytes else { return fill(sequence, answer) }
         countHeld()
         // A refusal would take as much as a small reply.
-        if byteCount <= 128 || gateway.hasRoom(for: byteCount, besides: replyBytes) { return fill(sequence, answer) }
+        if byteCount <= 128 || hasRoom(for: byteCount) { return fill(sequence, answer) }
         guard isQuery else {
             isOverBound = true
             return fill(sequence, answer)
@@ -350,7 +358,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
         guard context != nil else { return }
-        requestTurn()
+        scheduleProcessing()
         if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }
         // Most replies are the next one that is owed.
         if let slot = ring.popWaiting(sequence) {
@@ -399,7 +407,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard let context, !output.isEmpty else { return }
         let byteCount = output.flush(context) { [self] in
             countHeld()
-            if flow.pause == .output { requestTurn() }
+            if flow.pause == .output { scheduleProcessing() }
         }
         gateway.counters.outputBytes += UInt64(byteCount)
     }
@@ -422,18 +430,18 @@ package final class ClientHandler: ChannelDuplexHandler {
             stall = nil
             guard let context = self.context, flow.isClosing || flow.pause == .output || !output.isWritable else { return }
             let isTaking = output.takenBytes(context) > takenBytes
-            // Whoever was not read from until now could not send: others that were closed have made room.
+            // A client that the gateway did not read from could not send. Closed connections may have made room for it since.
             let isHeldBack = flow.pause == .output && isOutputBehind && !mayRead
             let isSending = (hasSent || isReadHeldBack) && !isHeldBack
             guard isTaking || isSending else { return abandon(context) }
             watchForStall(context)
-            requestTurn()
+            scheduleProcessing()
         }
     }
 
     private func abandon(_ context: ChannelHandlerContext) {
         gateway.counters.stalledConnections += 1
-        // What it held makes room at once: others may be about to be closed for want of it.
+        // Frees the client's memory at once, because other clients may be about to be closed for lack of memory.
         letGo()
         context.close(promise: nil)
     }

@@ -1,8 +1,11 @@
-import KeyValue
+import Commands
 import NIOCore
+import RESP
+import Rows
+import ShardState
 import Sharding
 
-/// What the gateway knows of one connection, including what the client has said about itself.
+/// The state of one connection, including the settings that its client has chosen.
 final class ClientState {
     /// Counts the node's connections from 1.
     let id: UInt64
@@ -19,21 +22,21 @@ final class ClientState {
     var heldBytes = HeldBytes()
     /// What `SELECT` has chosen.
     var database = Database.first
-    /// The client has said `READONLY`.
+    /// The client has sent `READONLY`.
     var readsLocally = false
     var replies = Replies.on
     /// Nil until the client has authenticated itself, where it has to.
     var user: User? { didSet { isUnrestricted = user?.isUnrestricted ?? false } }
     private(set) var isUnrestricted: Bool
-    /// For those who carry out a script of the client.
+    /// The user whose ACL rules the client's scripts have to obey. Nil if it may do everything.
     var restrictedName: [UInt8]? { isUnrestricted ? nil : Array((user?.name ?? "").utf8) }
     /// The client has logged in as a user that is defined.
     var hasAuthenticated = false
 
-    /// What `CLIENT REPLY` has said.
+    /// Set by `CLIENT REPLY`.
     enum Replies: Hashable {
         case on, off
-        /// The next so many commands get none.
+        /// The value is how many of the next commands get no reply.
         case skipping(Int)
     }
 
@@ -59,7 +62,7 @@ final class ClientState {
 
     /// The names of the channels and patterns that the client has subscribed to.
     var subscriptions: [SubscriptionKind: Set<[UInt8]>] = [:]
-    /// What `CLIENT TRACKING` has said.
+    /// Set by `CLIENT TRACKING`.
     var tracking: Tracking.Mode?
 
     var isSubscriber: Bool { subscriptions.values.contains { !$0.isEmpty } }
@@ -109,7 +112,7 @@ final class ClientState {
         let flags = (readsLocally ? "r" : "") + (isSubscriber ? "P" : "") + (tracking == nil ? "" : "t") + (transaction == nil ? "" : "x")
         let counts = [SubscriptionKind.channel, .pattern, .shardChannel].map { subscriptions[$0]?.count ?? 0 }
         let held = heldBytes.waitingRequests + heldBytes.unfinishedRequest
-        // Some clients read these fields by their places in Redis 7.
+        // Some clients read these fields by their positions in Redis 7.
         return "id=\(id) addr=\(remoteAddress) laddr=\(localAddress) fd=\(id) name=\(name) age=\(age) idle=\(idle)"
             + " flags=\(flags.isEmpty ? "N" : flags) db=\(database.number) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
             + " multi=\(transaction?.requests.count ?? -1) qbuf=\(held) qbuf-free=0 argv-mem=0"

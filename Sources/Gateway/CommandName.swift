@@ -1,3 +1,5 @@
+import RESP
+
 /// A command's name in upper case, packed into 64-bit integers, so that it is compared and hashed without its bytes.
 struct CommandName: Hashable, Sendable {
     private let high: UInt64

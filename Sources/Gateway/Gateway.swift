@@ -1,9 +1,11 @@
-package import KeyValue
+import Commands
 package import Loops
 package import NIOCore
-import Paxos
-import Replica
+import RESP
 package import Routing
+import Rows
+package import Scripting
+package import ShardState
 package import Sharding
 import Synchronization
 
@@ -25,7 +27,8 @@ package final class Gateway: LoopMember {
     package internal(set) var address: Address
     package internal(set) var counters = GatewayCounters()
     let clock: CommandClock
-    var isCountingKeys = false
+    let scheduler: ConnectionScheduler
+    let info: ServerInfo
     /// The estimate that a client starts with before its first reply.
     var replyEstimate: ReplyEstimate
     package internal(set) var users = Users.everybody
@@ -33,27 +36,14 @@ package final class Gateway: LoopMember {
     package var clusterFile = ""
     /// Empty. It is kept so that a push allocates no queue.
     var sparePushes: [Push] = []
-    /// Nil where no scripts can run.
-    let scriptEngine: ScriptEngine?
-    /// The other nodes that this one has streams with.
-    var connectedNodes: Set<NodeID> = []
-    /// The hashes of the scripts that other nodes have yet to be sent.
-    var unsharedScripts: ArraySlice<[UInt8]> = []
+    package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
     /// Called after a connection has closed. Nil until the gateway stops.
     private var finishStop: (() -> Void)?
     let parser: CommandParser
     let wallClockMicroseconds: @Sendable () -> UInt64
-    let version: String
-    let startedAt: NIODeadline
     private(set) var handlers: [UInt64: ClientHandler] = [:]
-    private var waitingForTurn: [ClientHandler] = []
-    private var refused: [ClientHandler] = []
-    private var goingLast: [ClientHandler] = []
-    /// Who waits for the end of `CLIENT PAUSE`.
-    private var paused: [ClientHandler] = []
-    private var waitingForRoom: [UInt64: ClientHandler] = [:]
 
     /// `version` is Decree's own; `wallClockMicroseconds` counts since 1970, for `TIME`.
     package init(
@@ -69,16 +59,16 @@ package final class Gateway: LoopMember {
         settings = shared.settings
         limits = shared.limits
         options = shared.options.withLock { $0 }
-        parser = CommandParser(settings: settings, limits: limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
+        parser = CommandParser(settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
         replyEstimate = ReplyEstimate(valueBytesMax: settings.valueBytesMax)
         clock = CommandClock(
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)
         self.address = address
-        self.version = version
-        self.scriptEngine = scriptEngine
+        scheduler = ConnectionScheduler(eventLoop: eventLoop, clock: clock, throttleTime: limits.refusedTime)
+        info = ServerInfo(version: version, startedAt: eventLoop.now)
+        scripts = ScriptRegistry(engine: scriptEngine, shared: shared, eventLoop: eventLoop, broadcast: broadcast)
         self.broadcast = broadcast
         self.wallClockMicroseconds = wallClockMicroseconds
-        startedAt = eventLoop.now
         shared.gateways.add(self, on: loop)
         if !options.keyspaceEvents.isOff { service.reportChanges(true) }
     }
@@ -88,13 +78,13 @@ package final class Gateway: LoopMember {
     /// Has to be called at once when the service has got new shards.
     package func shardsChanged() {
         clock.shardCount = service.shardCount
-        scriptEngine?.shardCount.store(service.shardCount, ordering: .relaxed)
+        scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
     }
 
-    /// Of the whole node.
+    /// Counts the clients of all event loops.
     package var connectedClients: Int { shared.clientCount.load(ordering: .relaxed) }
 
-    /// Has to be called after a change of the options, or of who tracks keys or monitors. Each loop reads the newest state, so all end up
+    /// Has to be called after a change of the options, or of the tracking clients or monitors. Each loop reads the newest state, so all end up
     /// with the same, in whichever order they learn of two changes.
     func sharedStateChanged() { onEveryLoop { $0.followSharedState() } }
 
@@ -103,12 +93,9 @@ package final class Gateway: LoopMember {
         clock.slowLog = options.slowLog
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
         hasMonitors = isMonitored
-        // Tables report what commands change only while somebody wants to know.
+        // Tables report what commands change only while a client needs that.
         service.reportChanges(!options.keyspaceEvents.isOff || isTracked)
-        // Those whom a pause still concerns will wait again.
-        let handlers = paused
-        paused = []
-        for handler in handlers { handler.requestTurn() }
+        scheduler.resumePaused()
     }
 
     // MARK: - Connections
@@ -137,7 +124,7 @@ package final class Gateway: LoopMember {
         stopMonitoring(client)
         unsubscribeFromAll(client)
         if client.tracking != nil { track(client, nil) }
-        waitingForRoom[client.id] = nil
+        scheduler.remove(client.id)
         finishStop?()
     }
 
@@ -159,61 +146,14 @@ package final class Gateway: LoopMember {
     /// On any loop.
     func isConnected(_ id: UInt64) -> Bool { shared.clients.withLock { $0.contains(id) } }
 
-    func connection(_ id: UInt64) -> ClientHandler? { handlers[id] }
-
     /// In the order of their arrival.
     var connections: [ClientHandler] { handlers.sorted { $0.key < $1.key }.map(\.value) }
 
-    func listClients(where isWanted: @escaping ClientFilter = { _ in true }) -> Action {
-        .gathering { reply in
-            gather { gateway in
-                gateway.handlers.values.compactMap(\.client).filter(isWanted).map { (id: $0.id, text: $0.line(at: gateway.eventLoop.now)) }
-            } completion: { lines in
-                reply(.verbatim(lines.joined().sorted { $0.id < $1.id }.map { $0.text + "\n" }.joined()))
-            }
-        }
-    }
-
-    /// Gives a connection a turn after the event loop's current work, so that many answers of one tick leave in one flush.
-    func requestTurn(for handler: ClientHandler) {
-        waitingForTurn.append(handler)
-        guard waitingForTurn.count == 1 else { return }
-        eventLoop.assumeIsolated().execute { [self] in
-            clock.turnBegins()
-            let handlers = waitingForTurn
-            waitingForTurn = []
-            for handler in handlers { handler.turn() }
-        }
-    }
-
     func answered(_ command: CommandUnderway?, _ client: ClientState?) {
-        if let command { clock.answered(command, client, isTurnAhead: !waitingForTurn.isEmpty) }
+        if let command { clock.answered(command, client, isBatchScheduled: scheduler.isBatchScheduled) }
     }
 
-    /// Gives a connection a turn after the event loop has read what other clients have sent. The loop reads only when no other work is
-    /// ready, so the turn has to be scheduled for later.
-    func letOthersGoFirst(_ handler: ClientHandler) {
-        goingLast.append(handler)
-        guard goingLast.count == 1 else { return }
-        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(1)) { [self] in
-            let handlers = goingLast
-            goingLast = []
-            for handler in handlers { handler.turn() }
-        }
-    }
-
-    /// Pauses a connection whose commands were refused. Connections that are refused soon after each other continue together.
-    func letWait(_ handler: ClientHandler) {
-        refused.append(handler)
-        guard refused.count == 1 else { return }
-        eventLoop.assumeIsolated().scheduleTask(in: limits.refusedTime) { [self] in
-            let handlers = refused
-            refused = []
-            for handler in handlers { handler.hasWaited() }
-        }
-    }
-
-    /// When a client begins to wait, in microseconds: for each another moment, so that leaders can tell them apart.
+    /// The time at which a client blocks, in microseconds. It is unique on this node, so that leaders can tell the clients apart.
     func arrival(at time: Int64) -> Int64 {
         shared.lastArrival.withLock { last in
             last = max(time, last + 1)
@@ -241,43 +181,39 @@ package final class Gateway: LoopMember {
         return pause.onlyWrites ? action.mayWrite : action.concernsKeys
     }
 
-    func letWaitForPause(_ handler: ClientHandler) { paused.append(handler) }
-
-    // MARK: - Memory held for clients
-
-    /// Whether a client may get another `byteCount` bytes of replies, while `own` bytes are held for it already. The last third of the
-    /// limit is for clients that hold little.
-    func hasRoom(for byteCount: Int, besides own: Int) -> Bool {
-        let bytes = waitingReplyBytes + byteCount
-        return bytes <= shared.waitingReplies.bytesMax
-            || bytes <= limits.outputBytesMax && own + byteCount <= limits.outputBytesMax / max(connectedClients, 1)
-    }
-
-    var waitingReplyBytes: Int { shared.waitingReplyBytes.load(ordering: .relaxed) }
-    var unfinishedBytes: Int { shared.unfinishedBytes.load(ordering: .relaxed) }
-
-    func count(_ held: HeldBytes, insteadOf earlier: HeldBytes) {
-        shared.unfinishedBytes.add(held.unfinishedRequest - earlier.unfinishedRequest, ordering: .relaxed)
-        shared.waitingReplyBytes.add(held.replies - earlier.replies, ordering: .relaxed)
-        let hasReplyRoom = shared.waitingReplies.count(
-            held.replies + held.expectedReplies, insteadOf: earlier.replies + earlier.expectedReplies)
-        let hasRequestRoom = shared.waitingRequests.count(held.waitingRequests, insteadOf: earlier.waitingRequests)
-        if hasReplyRoom || hasRequestRoom { onEveryLoop { $0.roomHasCome() } }
-    }
-
-    private func roomHasCome() {
-        let handlers = waitingForRoom.values
-        waitingForRoom = [:]
-        for handler in handlers { handler.requestTurn() }
-    }
-
-    /// Gives a connection a turn once there is room again.
-    func letWaitForRoom(_ handler: ClientHandler) {
-        if let client = handler.client { waitingForRoom[client.id] = handler }
-    }
-
     private static func text(_ address: SocketAddress?) -> String {
         guard let address else { return "" }
         return Address(host: address.ipAddress ?? "", port: address.port ?? 0).description
+    }
+}
+
+extension Gateway {
+    func parse(_ command: DataCommand, _ arguments: Arguments, in database: Database) throws(RequestError) -> ParsedCommand {
+        try parser.parse(command, arguments, in: database, encodings: options.encodings)
+    }
+
+    func storedKeys(_ arguments: Arguments, _ indexes: Range<Int>, in database: Database) throws(RequestError) -> [Key] {
+        try indexes.map { (index) throws(RequestError) in database.stored(try parser.name(arguments, index)) }
+    }
+
+    /// Nil unless the shard's leader has to run the request as a procedure, because the log can't take its operation. A transaction may
+    /// bring a read into the log too.
+    func keysForProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
+        guard let operation = parsed.operation, operation.hasProcedureFallback else { return nil }
+        let mayEnterLog = isInTransaction || operation is any WriteOperation
+        let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level
+        let fits = operation.byteCount <= limits.commandBytesMax
+        return isKnownToGroup && fits && (operation.isPortable || !mayEnterLog) ? nil : operation.routedKeys.all
+    }
+}
+
+extension CommandParser {
+    convenience init(
+        _ settings: ClusterSettings, _ limits: GatewayLimits, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
+        random: @escaping @Sendable () -> UInt64
+    ) {
+        self.init(
+            keyBytesMax: settings.keyBytesMax, valueBytesMax: settings.valueBytesMax, commandBytesMax: limits.commandBytesMax,
+            wallClockMicroseconds: wallClockMicroseconds, random: random)
     }
 }

@@ -15,24 +15,16 @@ package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var refusedPlain: UInt64 = 0
     /// Wrong names and passwords.
     package internal(set) var refusedAuthentications: UInt64 = 0
-    /// Requests that the client's user has no right to, by what was missing.
+    /// Requests that the ACLs denied, by the cause.
     package internal(set) var refusedCommands: UInt64 = 0
     package internal(set) var refusedKeys: UInt64 = 0
     package internal(set) var refusedChannels: UInt64 = 0
 
     mutating func add(_ other: GatewayCounters) {
-        connections += other.connections
-        rejectedConnections += other.rejectedConnections
-        commands += other.commands
-        protocolErrors += other.protocolErrors
-        inputBytes += other.inputBytes
-        outputBytes += other.outputBytes
-        stalledConnections += other.stalledConnections
-        cutSubscribers += other.cutSubscribers
-        refusedPlain += other.refusedPlain
-        refusedAuthentications += other.refusedAuthentications
-        refusedCommands += other.refusedCommands
-        refusedKeys += other.refusedKeys
-        refusedChannels += other.refusedChannels
+        let counters: [WritableKeyPath<GatewayCounters, UInt64>] = [
+            \.connections, \.rejectedConnections, \.commands, \.protocolErrors, \.inputBytes, \.outputBytes, \.stalledConnections,
+            \.cutSubscribers, \.refusedPlain, \.refusedAuthentications, \.refusedCommands, \.refusedKeys, \.refusedChannels,
+        ]
+        for counter in counters { self[keyPath: counter] += other[keyPath: counter] }
     }
 }

@@ -1,18 +1,14 @@
 package import NIOCore
+package import RESP
 
 /// The gateway's limits. Each comment says what happens when the limit is reached.
 package struct GatewayLimits: Hashable, Sendable {
     /// Further clients get `-ERR max number of clients reached` and are closed.
     package var clientsMax = 10_000
-    /// The size of one request, in bytes. To announce a longer argument, or to send a longer request, is a protocol error.
-    package var requestBytesMax = 64 << 20
-    /// The number of arguments of one request. A longer array is a protocol error.
-    package var argumentsMax = 1 << 20
+    package var request: RequestScanner.Limits = RequestScanner.Limits()
     /// The size of one command as it goes to a leader and into the log, in bytes. A larger one is refused. This is less than a message
     /// between nodes may hold, since a new leader must fetch a write within an election timeout.
     package var commandBytesMax = 8 << 20
-    /// The size of an inline command, in bytes. A longer one is a protocol error.
-    package var inlineBytesMax = 64 << 10
     /// Input that may wait behind a waiting command, in bytes. Beyond this, the gateway stops reading from the client.
     package var waitingInputBytesMax = 64 << 10
     /// The unfinished requests of all clients together, in bytes. Small ones are not counted. The client that exceeds the limit gets

@@ -1,9 +1,11 @@
-import KeyValue
+import Commands
 import NIOCore
+import RESP
 import Replica
 import Routing
+import Rows
 
-/// Carries out `KEYS`: reads page after page of `SCAN`, up to a limit. Between pages, other clients have their turn.
+/// Carries out `KEYS`: reads page after page of `SCAN`, up to a limit. Between pages, the event loop serves other clients.
 final class KeysCollection {
     private let gateway: Gateway
     private let pattern: [UInt8]

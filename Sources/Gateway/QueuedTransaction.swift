@@ -1,11 +1,12 @@
-import KeyValue
-import Replica
+import Commands
+import RESP
+import ShardState
 
 /// What a client has sent since `MULTI`.
 struct QueuedTransaction {
     /// A request, as `EXEC` carries it out.
     enum Part {
-        case command(Command, OutcomeForm)
+        case command(Command, ReplyForm)
         /// It is sent once the commands have happened.
         case publication(Publication)
         /// Another command that does not concern keys. It is carried out then too, and may depend on the connection's state or change it.
@@ -18,7 +19,7 @@ struct QueuedTransaction {
     }
 
     private(set) var requests: [CopiedArguments] = []
-    /// The same as the client has sent them, which decides on its rights. `EVALSHA` has become `EVAL` in `requests`.
+    /// The requests as the client sent them, for the ACL checks. `EVALSHA` has become `EVAL` in `requests`.
     private(set) var sentRequests: [CopiedArguments] = []
     /// Then the shard's leader carries the whole transaction out.
     private(set) var hasScripts = false
@@ -43,35 +44,8 @@ struct QueuedTransaction {
 }
 
 /// The reply to one command of a transaction.
-enum TransactionReply: Hashable, Sendable {
-    /// The transaction has the command's outcome, in its turn.
-    case outcome(OutcomeForm)
+enum TransactionReply: Sendable {
+    /// The transaction has the command's outcome.
+    case outcome(ReplyForm)
     case known(Reply)
-}
-
-/// A request's arguments, copied out of the receive buffer.
-struct CopiedArguments {
-    private let bytes: [UInt8]
-    private let spans: [ArgumentSpan]
-    private let database: Database
-
-    init(_ arguments: Arguments) { self.init((0..<arguments.count).map(arguments.copy), in: arguments.database) }
-
-    init(_ arguments: [[UInt8]], in database: Database) {
-        self.database = database
-        var bytes: [UInt8] = []
-        spans = arguments.map { argument in
-            bytes += argument
-            return ArgumentSpan(start: UInt32(bytes.count - argument.count), count: UInt32(argument.count))
-        }
-        self.bytes = bytes
-    }
-
-    var all: [[UInt8]] { with { arguments in (0..<arguments.count).map(arguments.copy) } }
-
-    var byteCount: Int { bytes.count }
-
-    func with<Result>(_ body: (Arguments) -> Result) -> Result {
-        bytes.withUnsafeBytes { body(Arguments(bytes: $0, spans: spans, database: database)) }
-    }
 }

@@ -1,5 +1,6 @@
-import KeyValue
+import Commands
 import Paxos
+import RESP
 import Replica
 
 /// The replies that a connection owes, in the order of their requests. The ring grows up to the limit on outstanding commands.
@@ -13,7 +14,7 @@ struct ReplyRing {
     }
 
     struct Slot {
-        let form: OutcomeForm
+        let form: ReplyForm
         /// The protocol version that was in use when the request came.
         let version: ProtocolVersion
         var answer: Answer

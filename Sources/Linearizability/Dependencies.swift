@@ -1,11 +1,11 @@
-/// Says which calls need a state, and which calls can bring it about.
+/// Records which calls need each state, and which calls can produce it.
 struct Dependencies<M: Model> {
     /// For each state, by its number: the calls of known outcome that need it, and those that may result in it, in the order of their returns.
     private var needing: [[Int]] = []
     private var leaving: [[Int]] = []
     /// For each state: the calls of unknown outcome that may result in it, as indices into `Timeline.unknowns`.
     private var unknownLeaving: [[Int]] = []
-    /// A call of unknown outcome might result in any state.
+    /// Whether some call of unknown outcome might result in any state (`Effect.depends`).
     private var hasUnknownDepending = false
     /// The last return of a call that might result in any state, or -1.
     private var lastDepending = -1
@@ -45,7 +45,7 @@ struct Dependencies<M: Model> {
         return Int(number)
     }
 
-    /// Whether a call that is not placed yet needs the state, and no such call can bring it back.
+    /// Whether an unplaced call needs `state`, and no remaining call can produce that state again.
     func isLost(_ state: Int32, _ timeline: Timeline<M>, _ position: Search<M>.Position, _ frame: Int) -> Bool {
         let number = Int(state)
         if hasUnknownDepending || lastDepending >= frame || number >= needing.count { return false }

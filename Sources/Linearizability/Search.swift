@@ -1,18 +1,18 @@
 /// The depth-first search for an order in which every call fits.
 ///
-/// It goes from return to return. A *position* is what has been decided so far: the state, which open calls have been placed, and which calls of
-/// unknown outcome have been spent, that is, have taken effect. At a return the search places open calls, fewest first, until the returning call is
-/// placed. Then it goes to the next return.
+/// The search visits the calls' returns in time order. To *place* a call is to append it to the order. To *spend* a call of unknown outcome
+/// is to let it take effect. A *position* holds the decisions so far: the state, the placed open calls, and the spent calls. At a return
+/// the search places open calls, fewest first, until the returning call is placed. Then it goes to the next return.
 ///
 /// The search leaves out some positions and orders, and loses nothing by that:
 /// - **Seen positions** (Lowe 2017): what can follow depends on the position alone.
-/// - **Dominated positions**: two positions may differ only in the unknown calls that they have spent. If the spent calls of one are a subset of the
-///   other's, it can do all that the other can, because a call of unknown outcome need never take effect.
-/// - **Observers at once**: a call that never changes the state is placed as soon as it fits. Any order that has it later can be changed to have it
-///   here: the call is open, and the calls in between do not notice.
+/// - **Dominated positions**: two positions may differ only in the unknown calls that they have spent. If the spent calls of A are a subset
+///   of those of B, then A can do all that B can, because a call of unknown outcome need never take effect.
+/// - **Observers at once**: a call that never changes the state is placed as soon as it fits. Any valid order that places it later stays
+///   valid with the call moved here: the call is already open, and it does not affect the calls in between.
 /// - **Lost states**: some later call may need a state (`Model.needed`). The search must not leave that state when no remaining call could bring it
 ///   back. Where every value is written once, this settles most orders at once (Gibbons & Korach 1997).
-/// - **Growth**: where calls only add to the state, it must be the beginning of whatever is read later.
+/// - **Growth**: if calls only append to the state, the state must be a prefix of every value that is read later.
 /// - **Twins**: unknown calls with equal inputs are interchangeable, so the earliest is spent first.
 /// - **Pointless unknowns**: an unknown call right before a blind write leaves no trace, and the search tries the same order without it anyway. So it
 ///   never carries along an unknown write of a value that nobody ever saw.
@@ -36,7 +36,7 @@ struct Search<M: Model> {
         var state: Int32
         var placed: Bitset
         var spent: Bitset
-        /// The last call was one of unknown outcome, and no call has noticed it yet.
+        /// The last call in the order has an unknown outcome, and no call has observed its effect yet.
         var isUnnoticed: Bool
         /// The index in `trail` of the last call that was placed.
         var trail: Int32
@@ -108,7 +108,7 @@ struct Search<M: Model> {
                 let position = stack[top].waiting[stack[top].next]
                 stack[top].next += 1
                 expand(position, top)
-                // The last position in the list is tried first. It should be the returning call itself, placed with the fewest others.
+                // `popLast` should first yield the position that places the returning call after the fewest other calls.
                 stack[top].passed.reverse()
             } else {
                 stack.removeLast()
@@ -179,7 +179,7 @@ struct Search<M: Model> {
         position.isUnnoticed = false
     }
 
-    /// Queues a position, unless one that can do as much has been queued before.
+    /// Queues a position, unless an earlier position dominates it.
     private mutating func keep(_ position: Position, _ frame: Int) {
         steps += 1
         let key = Key(frame: Int32(frame), state: position.state, placed: position.placed)

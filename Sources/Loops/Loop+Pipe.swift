@@ -23,7 +23,7 @@ extension Loop {
     }
 }
 
-/// Keeps both ends open for as long as somebody may write, also after the reading loop has ended.
+/// Keeps both ends open for as long as any thread may write, also after the reading loop has ended.
 private final class Pipe: Sendable {
     private let reading: Int32
     private let writing: Int32

@@ -2,9 +2,10 @@ package import ClusterFile
 import Encryption
 import Foundation
 import Gateway
-package import KeyValue
 package import Logging
 package import Replica
+import Scripting
+package import ShardState
 package import Sharding
 import Synchronization
 

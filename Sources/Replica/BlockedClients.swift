@@ -1,5 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
+import Rows
+import ShardState
 
 /// Clients of all nodes that wait for an element of a list or a sorted set, or for an entry of a stream (`BLPOP` and its relatives). The leader keeps
 /// them in order of arrival, and wakes one client for each element. That client then sends the command that takes the element.
@@ -8,19 +10,21 @@ import Paxos
 final class BlockedClients {
     private struct Waiter {
         let id: QueryID
-        var command: CollectionCommand
+        var command: AwaitElements
         let until: Instant
         /// The last check found no element, and the keys have not changed since.
         var isChecked = false
 
-        var arrival: Int64 { command.numbers.first ?? 0 }
-        var isForMembers: Bool { command.numbers.count == 2 && command.items.isEmpty }
+        var arrival: Int64 { command.arrival }
+        /// A client that only reads a stream takes nothing from the others.
+        var isExclusive: Bool { if case .entries = command.awaited { false } else { true } }
 
         /// The queries that tell whether this client can be woken. Clients that wait for the same key share them.
-        var questions: [CollectionCommand] {
-            let rest = [0] + command.numbers.dropFirst()
-            guard isForMembers else { return [CollectionCommand(.awaitTurn, command.keys, numbers: rest, items: command.items)] }
-            return command.keys.map { CollectionCommand(.awaitTurn, [$0], numbers: rest) }
+        var questions: [AwaitElements] {
+            var question = command
+            question.arrival = 0
+            guard case .elements = command.awaited else { return [question] }
+            return command.keys.map { AwaitElements(keys: [$0], awaited: command.awaited, hasWaited: command.hasWaited) }
         }
     }
 
@@ -55,7 +59,7 @@ final class BlockedClients {
     /// Whether the table has to report changes. A reserved element counts until it is taken.
     var isNeeded: Bool { !waiters.isEmpty || !grants.isEmpty }
 
-    func take(_ token: UInt64, from node: NodeID, _ command: CollectionCommand) {
+    func take(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
         let id = QueryID(node: node, token: token)
         guard replica.status.leads != nil else { return refuse(id) }
         remove { $0.id == id }
@@ -114,7 +118,7 @@ final class BlockedClients {
     /// Nil if any key may have changed.
     func changed(_ changes: KeyChanges?) {
         guard isNeeded else { return }
-        guard let changes, !changes.isAnew else {
+        guard let changes, !changes.isFlushed else {
             for index in waiters.indices { waiters[index].isChecked = false }
             return check()
         }
@@ -150,8 +154,8 @@ final class BlockedClients {
 
     private func check() {
         guard !isChecking else { return }
-        var questions: [CollectionCommand] = []
-        var asked: Set<CollectionCommand> = []
+        var questions: [AwaitElements] = []
+        var asked: Set<AwaitElements> = []
         var seen: Set<QueryID> = []
         for index in waiters.indices where !waiters[index].isChecked && questions.count < Self.questionsMax {
             waiters[index].isChecked = true
@@ -160,7 +164,7 @@ final class BlockedClients {
         }
         guard !questions.isEmpty else { return }
         isChecking = true
-        read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.collection($0)) }))) { [self] outcome in
+        read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [self] outcome in
             isChecking = false
             if outcome == .failed(.keysElsewhere) {
                 // Another shard has some of the keys. The nodes ask again, and find it.
@@ -168,7 +172,7 @@ final class BlockedClients {
                 return check()
             }
             guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else { return }
-            var available: [CollectionCommand: [Int64?]] = [:]
+            var available: [AwaitElements: [Int64?]] = [:]
             for (question, outcome) in zip(questions, outcomes) {
                 if case .integers(let numbers) = outcome { available[question] = numbers }
             }
@@ -178,7 +182,7 @@ final class BlockedClients {
     }
 
     /// Wakes the clients that have waited longest first.
-    private func wake(_ available: [CollectionCommand: [Int64?]], to seen: Set<QueryID>) {
+    private func wake(_ available: [AwaitElements: [Int64?]], to seen: Set<QueryID>) {
         var served: Set<QueryID> = []
         // Keys for which an earlier waiter needs another check. Later ones wait for that check, or they would overtake it.
         var undecided: Set<[UInt8]> = []
@@ -189,8 +193,7 @@ final class BlockedClients {
                 continue
             }
             let counts = waiter.questions.flatMap { available[$0] ?? [] }
-            // A client that only reads takes nothing from the others.
-            let isExclusive = waiter.isForMembers || !waiter.command.items.isEmpty
+            let isExclusive = waiter.isExclusive
             let found = zip(waiter.command.keys, counts).first { key, count in
                 count.map { $0 > (isExclusive ? Int64(grants[key]?.count ?? 0) : 0) } ?? true
             }
@@ -209,6 +212,6 @@ final class BlockedClients {
             answer(waiter.id, isWoken: true)
         }
         if !served.isEmpty { remove { served.contains($0.id) } }
-        for index in waiters.indices where seen.contains(waiters[index].id) { waiters[index].command = waiters[index].command.afterWaiting }
+        for index in waiters.indices where seen.contains(waiters[index].id) { waiters[index].command.hasWaited = true }
     }
 }

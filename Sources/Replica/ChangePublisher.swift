@@ -1,5 +1,6 @@
-import KeyValue
 import Paxos
+import Rows
+import ShardState
 
 /// Has the table report changed keys while they are needed, and sends them to subscribed nodes, which do not apply the shard's log.
 final class ChangePublisher {

@@ -1,8 +1,12 @@
-package import KeyValue
 package import Paxos
+package import Rows
+package import ShardState
 
 /// One shard, as the clients of this node see it.
 package protocol CommandExecutor: AnyObject {
+    /// A feature level that the group is known to have reached; 0 if this node knows none.
+    var featureLevel: UInt16 { get }
+
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void)
     func reportChanges(_ isWanted: Bool)
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)

@@ -1,5 +1,5 @@
-import KeyValue
 import Paxos
+import ShardState
 
 /// Keeps the group's time, and expires keys while this replica leads (docs/protocol.md, "Expiry").
 ///

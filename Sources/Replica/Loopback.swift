@@ -1,6 +1,6 @@
 import DequeModule
-import KeyValue
 import Paxos
+import ShardState
 import Sharding
 
 /// Carries messages between a shard's client and its leader: over the network or, if both are on this node, through a queue.

@@ -1,5 +1,7 @@
-package import KeyValue
+package import Commands
 package import Paxos
+package import Rows
+package import ShardState
 
 /// The ports are what a replica needs from its surroundings. Calls return at once. Completions come back to the replica's owner as
 /// `StorageEvent`s, in the order of the calls within each port.

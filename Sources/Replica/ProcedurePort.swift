@@ -1,4 +1,6 @@
-package import KeyValue
+package import Commands
+package import Rows
+package import ShardState
 
 /// Carries out procedures beside the event loop. Its owner hands over one at a time for each shard.
 package protocol ProcedurePort: AnyObject {

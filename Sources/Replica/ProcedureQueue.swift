@@ -1,6 +1,7 @@
+import Commands
 internal import DequeModule
-internal import KeyValue
 internal import Paxos
+import ShardState
 
 /// Carries out procedures where this node leads the shard: one after the other, each on the rows as the one before has left them. Many
 /// scripts for one key thus share one commit (docs/protocol.md, "Scripts").

@@ -1,4 +1,6 @@
-internal import KeyValue
+import Commands
+import Rows
+import ShardState
 
 /// One state of a shard, as one run of a procedure sees it: the table, and over it the effects of the procedures before.
 ///

@@ -1,6 +1,6 @@
 internal import DequeModule
-internal import KeyValue
 internal import Paxos
+import ShardState
 
 struct Proposal {
     let origin: NodeID
@@ -14,7 +14,7 @@ struct Proposal {
 final class ProposalQueue {
     private var queued: Deque<Proposal> = []
     private(set) var throttled: ThrottledWrites = ThrottledWrites()
-    /// While a script's hold lasts, only so many of `queued` may be proposed.
+    /// How many of `queued` may be proposed while a script's hold lasts.
     private var admittedCount: Int?
     private(set) var byteCount: Int = 0
 

@@ -1,6 +1,7 @@
+import Commands
 internal import DequeModule
-internal import KeyValue
 internal import Paxos
+import ShardState
 
 /// The reads of one replica, from their arrival to their answers. It decides nothing about leases or elections: its owner passes in what it
 /// has to know of them.

@@ -1,6 +1,8 @@
-internal import DequeModule
-internal import KeyValue
+import Commands
+import DequeModule
 internal import Paxos
+import Rows
+import ShardState
 internal import Sharding
 
 /// Drives one group. Input that arrives while the ledger syncs goes into the next write as one batch. Batching needs no timer, and an event
@@ -136,7 +138,7 @@ final class Replica {
     private func addAnswerLimit(to command: inout [UInt8], for origin: NodeID, isEffects: Bool) {
         guard status.level >= .third, SessionCommand.needsAnswerLimit(command) else { return }
         let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        let limit = hasTable || isEffects ? StateMachine.answerBytesMax : limits.remoteAnswerBytesMax
+        let limit = hasTable || isEffects ? Outcome.bytesMax : limits.remoteAnswerBytesMax
         SessionCommand.add(answerBytesMax: UInt32(clamping: limit), to: &command)
     }
 

@@ -1,5 +1,7 @@
-internal import KeyValue
+import Commands
 internal import Paxos
+import Rows
+import ShardState
 
 /// What a replica asks its `ShardServer` to do.
 enum ReplicaRequest {

@@ -1,5 +1,6 @@
-package import KeyValue
-import Paxos
+package import Commands
+package import Paxos
+package import ShardState
 
 package enum ServiceReply: Hashable, Sendable {
     case outcome(Outcome)
@@ -41,7 +42,24 @@ package enum ServiceFailure: Hashable, Sendable {
     }
 
     /// The group has not reached this level.
-    static func below(_ level: FeatureLevel) -> ServiceFailure {
+    package static func below(_ level: FeatureLevel) -> ServiceFailure {
         .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")
+    }
+}
+
+extension ServiceFailure {
+    package var errorText: String { "\(parts.code) \(parts.text)" }
+
+    package var parts: (code: StaticString, text: String) {
+        switch self {
+        case .noShard(let text): ("NOSHARD", text)
+        case .crossShard(let text): ("CROSSSHARD", text)
+        case .unavailable(let text): ("UNAVAILABLE", text)
+        case .indeterminate(let text): ("INDETERMINATE", text)
+        case .busy(let text): ("BUSY", text)
+        case .diskFull(let text): ("DISKFULL", text)
+        case .tooLarge(let text): ("ERR", text)
+        case .stale(let text): ("STALE", text)
+        }
     }
 }

@@ -1,5 +1,5 @@
-internal import KeyValue
 internal import Paxos
+import ShardState
 
 /// The sizes of what enters a log (docs/protocol.md, "Sizes").
 extension ShardLimits {

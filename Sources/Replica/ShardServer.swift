@@ -1,5 +1,7 @@
-package import KeyValue
+import Commands
 package import Paxos
+package import Rows
+package import ShardState
 import Sharding
 
 /// One shard on one node: its replica, and the client that finds the leader for this node's clients. Confined to one thread: all calls to
@@ -150,11 +152,11 @@ package final class ShardServer: CommandExecutor {
             } else {
                 replica.propose(from: node, session: session, sequence: sequence, previous: previous, command: command)
             }
-        case .query(let token, .collection(let command)) where command.operation == .awaitTurn:
-            blockedClientQueue.take(token, from: node, command)
+        case .query(let token, .read(let wait as AwaitElements)):
+            blockedClientQueue.take(token, from: node, wait)
             updateChangeReporting()
-        case .query(let token, .collection(let command)) where command.operation == .leaveTurn:
-            blockedClients?.leave(node, command.numbers.first ?? 0)
+        case .query(let token, .read(let stop as StopAwaiting)):
+            blockedClients?.leave(node, stop.arrival)
             loopback.send(.answer(token: token, .done), to: node)
         case .query(let token, .modifiedSlots) where replica.status.level == .first:
             // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
@@ -263,6 +265,8 @@ package final class ShardServer: CommandExecutor {
         replica.isWitness || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
     }
 
+    package var featureLevel: UInt16 { replica.status.level.rawValue }
+
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         // An older leader would end the stream at a command that it does not know.
         if !isLocal, levelGate.holds(command, replica.status) {
@@ -339,7 +343,7 @@ package final class ShardServer: CommandExecutor {
         let isNew = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
         updateChangeReporting()
         guard isNew else { return publisher.confirmSubscription(of: node) }
-        execute(.query(.exists(keys: [])), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
+        execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
     }
 
     private var appliesCommands: Bool { replica.status.isMember && !replica.isWitness }

@@ -1,4 +1,5 @@
-internal import KeyValue
+import Rows
+import ShardState
 
 /// The effects of procedures that this leader has proposed, and that its table has not applied yet.
 struct UnappliedEffects {

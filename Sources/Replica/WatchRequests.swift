@@ -1,4 +1,5 @@
-internal import KeyValue
+import Commands
+import ShardState
 
 /// The leader's side of `WATCH`, from feature level 3 on. Keys that are absent and have no version get one through the log.
 ///

@@ -1,4 +1,3 @@
-internal import KeyValue
 internal import Paxos
 
 /// Keeps a leader's other writes out of the log while procedures run exclusively. It only helps them to get through: the conditions of their

@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Sharding
 
 /// A shard whose sources serve its keys until the keys have moved (docs/protocol.md, "Moving keys"). This node does not know when that happens.
@@ -21,6 +22,8 @@ final class ArrivingShard: CommandExecutor {
         if let earlier { route.follow(earlier.route) }
     }
 
+    var featureLevel: UInt16 { min(own().featureLevel, route.server.featureLevel) }
+
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         switch command {
         // The shard shows no keys before it serves them, and the former one leaves out those that it has handed over. The replicas here may disagree
@@ -32,11 +35,11 @@ final class ArrivingShard: CommandExecutor {
             }
         case .query(.databaseSizes), .query(.libraries), .query(.transfers):
             own().execute(command, isLocal: isLocal, completion: completion)
-        case .query(.collection(let question)) where question.operation == .leaveTurn:
+        case .query(.read(is StopAwaiting)):
             for former in route.candidates.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
             own().execute(command, isLocal: isLocal, completion: completion)
         // The answer may take seconds. No other command waits for it.
-        case .query(.collection(let question)) where question.operation == .awaitTurn && !route.hasArrived:
+        case .query(.read(is AwaitElements)) where !route.hasArrived:
             route.locate { [route] reply in
                 if case .failed = reply {
                     completion(reply)

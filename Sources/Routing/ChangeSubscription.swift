@@ -1,5 +1,5 @@
-import KeyValue
 import Paxos
+import Rows
 
 /// Subscribes to a shard's changed keys at another node's `ChangePublisher`, because this node does not apply the shard's log.
 struct ChangeSubscription {
@@ -44,7 +44,7 @@ struct ChangeSubscription {
     mutating func received(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
         guard isWanted, node == self.node else { return .none }
         receivedAt = now
-        let isEmpty = changes.map { $0.changes.isEmpty && !$0.isAnew } ?? false
+        let isEmpty = changes.map { $0.changes.isEmpty && !$0.isFlushed } ?? false
         defer { self.number = number }
         guard let last = self.number, number == last &+ (isEmpty ? 0 : 1), let changes else { return .anything }
         return isEmpty ? .none : .changes(changes)

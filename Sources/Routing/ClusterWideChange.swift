@@ -1,6 +1,7 @@
-package import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Sharding
 
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.
@@ -93,10 +94,7 @@ final class ClusterWideChange {
 extension Mutation {
     /// Whether every shard has to carry it out.
     package var isClusterWide: Bool {
-        switch self {
-        case .deleteAll, .deleteDatabase, .changeLibraries: true
-        default: false
-        }
+        if case .write(let write) = self { write.isFlush } else if case .changeLibraries = self { true } else { false }
     }
 
     /// An idempotent form, for a shard that may already have received the change with its keys.

@@ -1,17 +1,20 @@
-package import KeyValue
 package import Replica
+package import Rows
+package import ShardState
 
 /// Serves a gateway: takes any command for any keys, finds the shard and its leader, retries, and answers once. Confined to one thread, the
 /// gateway's event loop.
 package protocol CommandService: AnyObject {
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
-    /// Commands whose keys lie in several shards are split where `Command` allows it (getMany, exists, delete).
+    /// Commands whose keys lie in several shards are split if their operation is `SplitsByShard`.
     /// Returns the ordinal of the command's shard; nil if it concerns several or none.
     @discardableResult func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     /// Why keys can't be used together in one atomic command; nil if they can.
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure?
+    /// A feature level that the shard of this key is known to have reached; 0 if this node knows none.
+    func featureLevel(of key: [UInt8]) -> UInt16
     var shardCount: Int { get }
     /// The least number of other nodes on which an answered write is durable.
     var replicasOfEachWrite: Int { get }

@@ -1,7 +1,8 @@
+import Commands
 internal import DequeModule
-import KeyValue
 import Paxos
 import Replica
+import ShardState
 
 /// Routes commands for keys that move to a new shard (docs/protocol.md, "Moving keys"). It sends commands only to a shard that has said that it serves the keys.
 ///
@@ -85,8 +86,10 @@ final class KeyRoute {
         }
     }
 
-    /// Answers once a shard serves the keys, behind all earlier commands.
-    func locate(completion: @escaping (ServiceReply) -> Void) { execute(.query(.exists(keys: [firstKey])), completion: completion) }
+    /// Answers once a shard serves the keys, after all earlier commands.
+    func locate(completion: @escaping (ServiceReply) -> Void) {
+        execute(.query(.read(CountExisting(keys: [firstKey]))), completion: completion)
+    }
 
     func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
         if hasArrived, isIdle { return server.execute(command, isLocal: isLocal, completion: completion) }

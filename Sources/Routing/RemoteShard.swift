@@ -1,6 +1,7 @@
-package import KeyValue
 package import Paxos
 package import Replica
+package import Rows
+package import ShardState
 import Sharding
 
 /// One shard on a node that has no replica of it. It finds the leader for this node's clients, and tells other nodes that there is nothing here.
@@ -70,6 +71,8 @@ package final class RemoteShard {
 }
 
 extension RemoteShard: CommandExecutor {
+    package var featureLevel: UInt16 { 0 }
+
     /// The leader's answer is never older than one from a table here would be.
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         clients.execute(command, completion: completion)

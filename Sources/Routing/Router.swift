@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 package import Paxos
 package import Replica
+import Rows
+import ShardState
 package import Sharding
 
 /// Time for commands that a router holds back.
@@ -121,6 +123,8 @@ package final class Router: CommandService {
         }
         return nil
     }
+
+    package func featureLevel(of key: [UInt8]) -> UInt16 { cluster.ordinal(owning: key).map { shards[$0].featureLevel } ?? 0 }
 
     /// Commands from now on go to this executor. The earlier one still answers those that it has.
     package func use(_ executor: any CommandExecutor, forGroup id: ShardID) {

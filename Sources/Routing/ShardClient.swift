@@ -1,6 +1,7 @@
-internal import KeyValue
+import Commands
 internal import Paxos
 internal import Replica
+import ShardState
 internal import Sharding
 
 /// One node's client of one shard. It keeps a session, finds the leader, retries, and answers each command exactly once.

@@ -1,6 +1,8 @@
-package import KeyValue
+import Commands
 package import Paxos
 package import Replica
+package import Rows
+package import ShardState
 
 /// This node's clients of one shard. Each has a session of its own, so that none waits for another's commands. Most nodes need only the first.
 package final class ShardClients: ClientPort {
@@ -31,8 +33,8 @@ package final class ShardClients: ClientPort {
         switch command {
         case .mutation(.procedure(let procedure)): client(&forProcedures).write(.procedure(procedure), completion: completion)
         case .mutation(let mutation): main.write(mutation, completion: completion)
-        case .query(.collection(let question)) where question.operation == .awaitTurn || question.operation == .leaveTurn:
-            client(&forLongPolls, isLongPolling: true).query(.collection(question), completion: completion)
+        case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
+            client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)
         case .query(let query): main.query(query, completion: completion)
         }
     }

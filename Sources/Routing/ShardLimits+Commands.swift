@@ -1,5 +1,5 @@
-import KeyValue
 import Replica
+import ShardState
 
 extension ShardLimits {
     /// The check of the client's node. Nil if the command is within `encodedBytesMax`.

@@ -1,5 +1,7 @@
-import KeyValue
+import Commands
 import Replica
+import Rows
+import ShardState
 
 /// A command for keys of several shards, split into one command for each shard. It also merges their outcomes into one. Each part is atomic
 /// within its shard and independent of the others.
@@ -20,13 +22,14 @@ struct SplitCommand {
 
     /// Nil if the whole command has to be atomic. `ordinals` names the owning shard of each key.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
-        let make: ([[UInt8]]) -> Command
-        switch command {
-        case .query(.getMany): (make, kind, isMutation) = ({ .query(.getMany(keys: $0)) }, .values, false)
-        case .query(.exists): (make, kind, isMutation) = ({ .query(.exists(keys: $0)) }, .sum, false)
-        case .mutation(.delete): (make, kind, isMutation) = ({ .mutation(.delete(keys: $0)) }, .sum, true)
-        case .query, .mutation: return nil
+        guard let operation = command.operation as? any SplitsByShard else { return nil }
+        func make(_ keys: [Key]) -> Command {
+            let part = type(of: operation).init(keys: keys)
+            return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
+                ?? command
         }
+        kind = type(of: operation).answersEachKey ? .values : .sum
+        isMutation = operation is any WriteOperation
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
         parts = positionsByOrdinal.sorted { $0.key < $1.key }.map { ordinal, positions in

@@ -1,8 +1,8 @@
 import Glibc
 package import NIOCore
 
-/// Stands in a listening channel. Where no connection can be accepted, for want of descriptors or memory, the next attempt comes a little
-/// later: the kernel announces the one that waits again and again, and the event loop would do nothing else.
+/// Pauses a listening channel when `accept` fails, for example because descriptors or memory have run out. Without the pause, the kernel
+/// would keep reporting the pending connection, and the event loop would spin.
 package final class AcceptPause: ChannelInboundHandler {
     package typealias InboundIn = any Channel
 
@@ -13,7 +13,7 @@ package final class AcceptPause: ChannelInboundHandler {
     private var isPaused = false
     private var lastLine: NIODeadline?
 
-    /// `log` is given a line now and then while it lasts.
+    /// While `accept` keeps failing, `log` gets at most one line per `logInterval`.
     package init(log: @escaping (String) -> Void) { self.log = log }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {

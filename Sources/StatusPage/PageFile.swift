@@ -3,7 +3,7 @@ package struct PageFile: Hashable, Sendable {
     package let contentType: String
     package let bytes: [UInt8]
 
-    /// By the path of a request; nil if there is none.
+    /// The file for a request's path, or nil if there is none.
     package static func named(_ path: String) -> PageFile? {
         switch path {
         case "/": PageFile(contentType: "text/html; charset=utf-8", bytes: PackageResources.index_html)

@@ -33,8 +33,8 @@ package struct StorageLimits: Hashable, Sendable {
     /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
     package var reserveBytes: UInt64 = 64 << 20
 
-    /// A table's file is closed after so many passes of the scrub without a change, and an idle ledger empties its write-ahead log. With nil
-    /// neither happens.
+    /// The number of scrub passes without a change after which a table's file is closed. If it is set, an idle ledger also empties its
+    /// write-ahead log. With nil neither happens.
     package var idlePassesMax: Int?
     /// A start closes the table at once, unless its write-ahead log is long.
     package var closesAtStart = false

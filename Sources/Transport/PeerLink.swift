@@ -1,9 +1,9 @@
 import Encryption
 import Glibc
-import KeyValue
 import NIOCore
 import Paxos
 import Replica
+import ShardState
 import Sharding
 import Sockets
 import Wire

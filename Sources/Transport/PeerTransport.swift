@@ -1,9 +1,9 @@
 package import Encryption
-package import KeyValue
 package import NIOCore
 import NIOPosix
 package import Paxos
 import Replica
+package import ShardState
 package import Sharding
 package import Sockets
 import Wire

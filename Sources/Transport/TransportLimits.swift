@@ -2,7 +2,7 @@ package import NIOCore
 
 /// The limits of a node's transport, and what happens at each.
 package struct TransportLimits: Sendable {
-    /// The most bytes in one UDP payload. What does not fit goes by TCP. This is below the MTU of any path that is in use.
+    /// The most bytes in one UDP payload. It is below the MTU of any path that is in use. A larger message goes by TCP.
     package var datagramByteCountMax = 1400
     /// The most bytes in one frame on a stream. A longer one ends the connection.
     package var frameByteCountMax = 66 << 20

@@ -1,6 +1,8 @@
-package import KeyValue
+import Commands
 import NIOCore
 import Paxos
+import Rows
+import ShardState
 
 /// The section kinds of the messages between a shard's client on one node and the shard's leader on another, with their wire format:
 ///

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Simulator
 
-/// Runs a cluster repeatedly, with a fault at each disk call of one node in turn.
+/// Runs a cluster repeatedly, with a fault at each disk call of one node, one call in each run.
 struct EachCall: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "each-call", abstract: "One run for each call that a node makes of its disk, which fails at that call.",

@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Storage
 
 /// A sequence of writes to a replica and entries for its table, with the state that must be found after any number of the writes.
@@ -73,8 +74,8 @@ struct ReplicaScript {
         let mutation: Mutation =
             switch slot {
             case 1: .openSession(timeToLive: 1_000_000)
-            case _ where slot % 8 == 5: .delete(keys: [key(slot / 2)])
-            default: .set(key: key(slot), value: value, condition: .always, returnsPrevious: false)
+            case _ where slot % 8 == 5: .write(DeleteKeys(keys: [key(slot / 2)]))
+            default: .write(SetString(key: key(slot), value: value))
             }
         let command = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation)
         return SlottedEntry(

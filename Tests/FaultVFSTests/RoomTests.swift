@@ -1,7 +1,8 @@
+import Commands
 import FaultVFS
-import KeyValue
 import Paxos
 import Replica
+import ShardState
 import Simulator
 import Storage
 import Testing
@@ -36,7 +37,7 @@ import Testing
         let mutation =
             slot == 1
             ? Mutation.openSession(timeToLive: 1_000_000)
-            : .set(key: [UInt8(slot)], value: value, condition: .always, returnsPrevious: false)
+            : .write(SetString(key: [UInt8(slot)], value: value))
         let command = SessionCommand(session: SessionID(node: 1, random: 42), sequence: slot, answeredBelow: slot, mutation: mutation)
         return SlottedEntry(
             slot: Slot(slot),

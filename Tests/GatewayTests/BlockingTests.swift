@@ -1,31 +1,33 @@
-import KeyValue
+import Commands
 import NIOCore
 import NIOEmbedded
 import Replica
 import Routing
+import ShardState
 import Testing
 
 /// Commands that wait until there is something to take.
 @Suite struct BlockingTests {
-    private func collection(_ request: ServiceRequest?) -> CollectionCommand? {
-        switch request {
-        case .command(.query(.collection(let command))), .command(.mutation(.collection(let command))): command
-        default: nil
-        }
+    private func operation(_ request: ServiceRequest?) -> (any DataOperation)? {
+        if case .command(let command)? = request { command.operation } else { nil }
     }
 
     @Test func aClientKeepsItsPlaceUntilItHasSomething() throws {
         let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
         client.service.answersAtOnce = false
         try client.send(request(["BLPOP", "q", "r", "0"]) + request(["PING"]))
-        let asked = try #require(collection(client.service.requests.last))
-        #expect(asked.operation == .awaitTurn && asked.keys == ["q", "r"].map { Array($0.utf8) })
+        var wait = try #require(operation(client.service.requests.last) as? AwaitElements)
+        #expect(wait.keys == ["q", "r"].map { Array($0.utf8) })
+        wait.hasWaited = true
+        let command = try Command(request: ["BLPOP", "q", "r", "0"].map { Array($0.utf8) })
+        let pop = try #require(command.operation)
+        let sequence: [any DataOperation] = [wait, pop, wait, pop]
         // Not yet; then somebody else is faster; then it has its turn.
         client.service.replies = [.outcome(.integer(0)), .outcome(.integer(1)), .outcome(.items([])), .outcome(.integer(1))]
-        for expected: CollectionCommand.Operation in [.awaitTurn, .listPop, .awaitTurn, .listPop] {
+        for expected in sequence {
             client.service.answer()
-            #expect(collection(client.service.requests.last)?.operation == expected)
-            if expected == .awaitTurn { #expect(collection(client.service.requests.last) == asked.afterWaiting) }
+            let isExpected = operation(client.service.requests.last)?.isEqual(to: expected)
+            #expect(isExpected == true)
         }
         #expect(try client.received() == "")
         client.service.answersAtOnce = true

@@ -1,5 +1,5 @@
 import Gateway
-import KeyValue
+import Rows
 import Testing
 
 /// What clients are told of changed keys.
@@ -24,13 +24,13 @@ import Testing
         let client = try TestClient()
         let subscriber = try TestClient(beside: client)
         _ = try subscriber.ask("PSUBSCRIBE", "__key*")
-        client.gateway.changed(change("a", .set))
+        client.gateway.changed(change("a", .string("set")))
         #expect(try subscriber.received() == "")
         #expect(!client.service.reportsChanges)
         #expect(try client.ask("CONFIG", "SET", "notify-keyspace-events", "KEx$") == "+OK\r\n")
         #expect(client.service.reportsChanges)
         #expect(try client.ask("CONFIG", "GET", "notify-keyspace-events") == "*2\r\n$22\r\nnotify-keyspace-events\r\n$4\r\n$xKE\r\n")
-        client.gateway.changed(change("a", .set, .expire))
+        client.gateway.changed(change("a", .string("set"), .generic("expire")))
         let text = try subscriber.received()
         #expect(text.contains("__keyspace@0__:a\r\n$3\r\nset\r\n") && text.contains("__keyevent@0__:set\r\n$1\r\na\r\n"))
         #expect(!text.contains("expire"), "it has another letter")
@@ -43,12 +43,12 @@ import Testing
         let client = try tracker()
         #expect(client.service.reportsChanges)
         _ = try client.ask("MGET", "a", "b")
-        client.gateway.changed(change("c", .set))
+        client.gateway.changed(change("c", .string("set")))
         #expect(try client.received() == "")
         client.gateway.changed(change("a", .del))
-        client.gateway.changed(change("a", .set))
+        client.gateway.changed(change("a", .string("set")))
         #expect(try client.received() == invalidated("a"))
-        client.gateway.changed(KeyChanges(isAnew: true))
+        client.gateway.changed(KeyChanges(isFlushed: true))
         #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
         #expect(try client.ask("CLIENT", "TRACKING", "OFF") == "+OK\r\n")
         #expect(!client.service.reportsChanges)
@@ -59,7 +59,7 @@ import Testing
         let client = try tracker()
         client.service.answersAtOnce = false
         try client.send(request("GET", "a"))
-        client.gateway.changed(change("a", .set))
+        client.gateway.changed(change("a", .string("set")))
         #expect(try client.received() == invalidated("a"))
         client.service.answer()
         #expect(try client.received() == "_\r\n" + invalidated("a"))
@@ -78,8 +78,8 @@ import Testing
 
     @Test func aClientChoosesWhatItHearsOf() throws {
         let broadcast = try tracker("BCAST", "PREFIX", "user:", "PREFIX", "job:")
-        broadcast.gateway.changed(change("user:1", .set))
-        broadcast.gateway.changed(change("other", .set))
+        broadcast.gateway.changed(change("user:1", .string("set")))
+        broadcast.gateway.changed(change("other", .string("set")))
         #expect(try broadcast.received() == invalidated("user:1"))
         #expect(try broadcast.ask("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "us").hasPrefix("-ERR Prefix 'us' overlaps"))
         let optIn = try tracker()
@@ -89,7 +89,7 @@ import Testing
         #expect(try optIn.ask("CLIENT", "CACHING", "YES") == "+OK\r\n")
         _ = try optIn.ask("GET", "b")
         _ = try optIn.ask("GET", "c")
-        for key in ["a", "b", "c"] { optIn.gateway.changed(change(key, .set)) }
+        for key in ["a", "b", "c"] { optIn.gateway.changed(change(key, .string("set"))) }
         #expect(try optIn.received() == invalidated("b"))
     }
 
@@ -100,7 +100,7 @@ import Testing
         #expect(try client.ask("CLIENT", "TRACKING", "ON", "REDIRECT", "9").hasPrefix("-ERR The client ID"))
         #expect(try client.ask("CLIENT", "TRACKING", "ON", "REDIRECT", "1") == "+OK\r\n")
         _ = try client.ask("GET", "a")
-        client.gateway.changed(change("a", .set))
+        client.gateway.changed(change("a", .string("set")))
         #expect(try listener.received() == "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n*1\r\n$1\r\na\r\n")
         #expect(try client.ask("CLIENT", "GETREDIR") == ":1\r\n")
     }

@@ -27,13 +27,13 @@ import Testing
 
     @Test mutating func aTurnTakesSoManyRequestsAndNoMore() {
         var pauses: [ClientFlow.Pause?] = []
-        flow.beginTurn()
+        flow.beginBatch()
         for _ in 0..<3 {
             pauses.append(pause())
             flow.took()
         }
-        #expect(pauses == [nil, nil, .turn])
-        flow.beginTurn()
+        #expect(pauses == [nil, nil, .yielding])
+        flow.beginBatch()
         pauses = [pause(), pause(owedReplies: 2)]
         #expect(pauses == [nil, .outstanding])
     }

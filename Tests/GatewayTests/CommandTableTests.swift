@@ -61,7 +61,7 @@ private indirect enum Value: Hashable {
 private let beyondRedis: Set = [
     "decree", "delifeq", "hgetdel", "hexpire", "hpexpire", "hexpireat", "hpexpireat", "httl", "hpttl", "hexpiretime", "hpexpiretime",
     "hpersist",
-    "hgetex", "hsetex",
+    "hgetex", "hsetex", "msetex",
 ]
 
 /// Redis 7's description of the commands that exist here. The columns: name, arity and positions of the keys | flags | categories | tips |

@@ -1,9 +1,10 @@
+import Commands
 import Gateway
-import KeyValue
 import NIOEmbedded
 import Paxos
 import Replica
 import Routing
+import ShardState
 import Testing
 
 let noDatabase = "-ERR DB index is out of range: there are databases 0 to 15\r\n"
@@ -196,7 +197,7 @@ private let exchanges: [Exchange] = [
             client.service.requests == [
                 .localQuery(.get(key: key)), .count(isLocal: true), .scan(cursor: 0, count: 10, pattern: nil, isLocal: true),
                 .randomKey(isLocal: true),
-                .command(.mutation(.set(key: key, value: Array("1".utf8), condition: .always, returnsPrevious: false))),
+                .command(.mutation(.write(SetString(key: key, value: Array("1".utf8))))),
                 .command(.query(.get(key: key))),
             ])
     }

@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
+import Gateway
 import Replica
 import Routing
+import ShardState
 import Testing
 
 /// As Redis 7 answers.
@@ -87,8 +89,46 @@ import Testing
         #expect(try ScriptShard().evaluate(script).reply == reply)
     }
 
+    @Test func aSearchWithWrongArgumentsDoesNotAbortItsTransaction() throws {
+        let client = try TestClient()
+        _ = try client.ask("MULTI")
+        #expect(try client.ask("GEOSEARCH", "a", "FROMMEMBER", "m", "BYRADIUS", "-1", "KM") == "+QUEUED\r\n")
+        _ = try client.ask("SET", "a1", "1")
+        #expect(try client.ask("EXEC") == "*2\r\n-ERR radius cannot be negative\r\n+OK\r\n")
+    }
+
+    /// Replicas on different machines could compute different distances.
+    @Test(arguments: [
+        (["GEOSEARCH", "a"], false, false), (["GEOSEARCH", "a"], true, true), (["GEOSEARCHSTORE", "a1", "a"], false, true),
+    ])
+    func noSearchEntersTheLog(words: [String], isInTransaction: Bool, isProcedure: Bool) throws {
+        let client = try TestClient()
+        let search = words + ["FROMMEMBER", "m", "BYRADIUS", "1", "KM"]
+        for words in isInTransaction ? [["MULTI"], search, ["SET", "a2", "1"], ["EXEC"]] : [search] { try client.send(request(words)) }
+        let sent = client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } }
+        #expect(sent == [isProcedure])
+    }
+
+    @Test func aScriptLogsTheShorterOfTheElementsAndTheValue() throws {
+        let script = "for i = 1, 100 do redis.call('PFADD', 'h', string.rep('x', 100000) .. i) end return redis.call('PFADD', 'h', 'short')"
+        let (reply, result) = try ScriptShard().evaluate(script)
+        #expect(reply == ":1\r\n")
+        #expect(result.transaction.writes.first is SetString)
+        #expect(result.transaction.writes.last?.hasProcedureFallback == true)
+    }
+
+    @Test func elementsAboveTheLimitOfAWriteGoToTheLeader() throws {
+        var limits = GatewayLimits()
+        limits.commandBytesMax = 100
+        let client = try TestClient(limits: limits)
+        try client.send(request(["PFADD", "a", String(repeating: "x", count: 200)]))
+        #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [true])
+    }
+
     @Test func aCommandOfItsOwnBecomesAProcedure() throws {
         let client = try TestClient()
+        // The group is not known to have the operation.
+        client.service.knownLevel = 0
         try client.send(request(["PFMERGE", "a1", "a2"]))
         let words = ["PFMERGE", "a1", "a2"].map { Array($0.utf8) }
         #expect(

@@ -1,5 +1,6 @@
 import Gateway
-import KeyValue
+import Rows
+import ShardState
 import Testing
 
 /// `SELECT`, and what depends on it.
@@ -66,7 +67,7 @@ import Testing
         _ = try client.ask("SELECT", "4")
         _ = try client.ask("GET", "a")
         let key = try #require(Database(4)).stored(Array("a".utf8))
-        client.gateway.changed(KeyChanges([KeyChange(key: Array("a".utf8), events: [.set])]))
+        client.gateway.changed(KeyChanges([KeyChange(key: Array("a".utf8), events: [.string("set")])]))
         #expect(try client.received() == "", "another database's key has changed")
         client.gateway.changed(KeyChanges([KeyChange(key: key, events: [.del])]))
         #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n")

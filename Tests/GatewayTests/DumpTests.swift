@@ -1,5 +1,9 @@
-import KeyValue
+import Commands
 import Randomness
+import Replica
+import Routing
+import Rows
+import ShardState
 import Sharding
 import Testing
 
@@ -109,12 +113,16 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
     }
 
     /// An answer of another node that lacks numbers fails the command, and not the process.
-    @Test func incompleteContentsAreNotDumped() {
-        func contents(_ kind: Collection.Kind, _ numbers: [Int64?], _ items: [[UInt8]?]) -> KeyContents? {
-            KeyContents(.items([.integer(Int64(kind.rawValue)), .integers(numbers), .values(items)]))
+    @Test func incompleteContentsAreNotDumped() throws {
+        let client = try TestClient()
+        func isDumped(_ kind: Collection.Kind, _ numbers: [Int64?], _ items: [[UInt8]?]) throws -> Bool {
+            client.service.replies = [.outcome(.items([.integer(Int64(kind.rawValue)), .integers(numbers), .values(items)]))]
+            return try client.ask("DUMP", "k") != "$-1\r\n"
         }
-        #expect(contents(.sortedSet, [], [[1]]) == nil && contents(.sortedSet, [0], [[1]]) != nil)
-        #expect(contents(.hash, [5], [[1], [2], [3], [4]]) == nil && contents(.hash, [], [[1], [2]]) != nil)
+        #expect(try !isDumped(.sortedSet, [], [[1]]))
+        #expect(try isDumped(.sortedSet, [0], [[1]]))
+        #expect(try !isDumped(.hash, [5], [[1], [2], [3], [4]]))
+        #expect(try isDumped(.hash, [], [[1], [2]]))
     }
 
     /// Whatever stands in a payload, it is refused with one line or gives a value that can be read.

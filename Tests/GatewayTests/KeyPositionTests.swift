@@ -1,6 +1,9 @@
-import KeyValue
+import Commands
+import Hashing
 import Replica
 import Routing
+import Rows
+import ShardState
 import Testing
 
 /// The keys that are checked against a user's rights, which `COMMAND GETKEYS` returns, are the keys that the shards are asked for.
@@ -19,7 +22,7 @@ import Testing
         "xread COUNT 1 BLOCK 0 STREAMS a b 0 0", "xreadgroup GROUP g c COUNT 1 NOACK STREAMS a b 0 0",
         "xreadgroup BLOCK 0 GROUP g c STREAMS a b > >", "sort a STORE b BY w GET p LIMIT 0 1 ALPHA", "sort a GET p STORE b STORE c DESC",
         "sort_ro a BY w GET p", "memory usage a SAMPLES 1", "eval s 2 a b c", "eval_ro s 2 a b c", "fcall f 2 a b c",
-        "fcall_ro f 2 a b c",
+        "fcall_ro f 2 a b c", "msetex 2 a 1 b 2 NX EX 1",
     ]
 
     /// The leader parses these; `aStoredSearchNamesItsDestination` has those whose keys can move. Channels are no keys.
@@ -50,7 +53,7 @@ import Testing
             var reply = ServiceReply.failed(.unavailable("not carried out"))
             if case .command(let command)? = client.service.requests.last {
                 keys = (keys ?? []) + command.keys.all
-                if case .query(.collection(let question)) = command, question.operation == .awaitTurn { reply = .outcome(.integer(1)) }
+                if command.operation is AwaitElements { reply = .outcome(.integer(1)) }
             }
             client.service.replies = [reply]
             client.service.answer()

@@ -1,5 +1,4 @@
 import Gateway
-import KeyValue
 import NIOCore
 import NIOEmbedded
 import Randomness

@@ -1,8 +1,10 @@
+import Commands
 import Gateway
-import KeyValue
+import Hashing
 import NIOCore
 import NIOEmbedded
 import Replica
+import Rows
 import Testing
 
 /// Rights that are taken away while a connection uses them.

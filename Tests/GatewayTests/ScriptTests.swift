@@ -1,10 +1,14 @@
+import Commands
 import Gateway
-import KeyValue
+import Hashing
 import NIOCore
 import NIOPosix
 import Paxos
 import Replica
 import Routing
+import Rows
+import Scripting
+import ShardState
 import Sharding
 import Synchronization
 import Testing
@@ -181,8 +185,9 @@ struct ScriptShard {
         #expect(
             result.transaction.commands == [
                 .mutation(
-                    .setForTime(
-                        key: Array("b".utf8), value: Array("5".utf8), condition: .always, returnsPrevious: false, .until(11_000)))
+                    .write(
+                        SetString(
+                            key: Array("b".utf8), value: Array("5".utf8), timeToLive: .until(11_000))))
             ])
         #expect(result.written.map(\.row) == [FoundRow(content: .string(Array("5".utf8)), expiresAt: 11_000)])
     }
@@ -214,7 +219,7 @@ struct ScriptShard {
     @Test func aScriptCanDoNoMoreThanItsUser() throws {
         let shard = try ScriptShard()
         let denied = Mutex<[String]>([])
-        shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { denial in denied.withLock { $0.append(denial.user) } }
+        shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { _, user in denied.withLock { $0.append(user) } }
         func reply(_ script: String, by user: String) throws -> String {
             let requests = [["EVAL", "return redis.pcall(\(script))", "0"].map { Array($0.utf8) }]
             return try shard.reply(try shard.run(Procedure(requests: requests, keys: [], user: Array(user.utf8))))

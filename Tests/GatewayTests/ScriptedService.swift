@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Replica
 import Routing
+import Rows
+import ShardState
 
 /// A service with keys and values in memory. It answers at once, or when the test tells it to, in the order that the test chooses.
 final class ScriptedService: CommandService {
@@ -49,6 +51,8 @@ final class ScriptedService: CommandService {
     }
 
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
+    var knownLevel: UInt16 = .max
+    func featureLevel(of key: [UInt8]) -> UInt16 { knownLevel }
     let shardCount = 1
     let replicasOfEachWrite = 1
 

@@ -1,8 +1,9 @@
 import Gateway
-import KeyValue
 import Loops
 import NIOCore
 import NIOEmbedded
+import Rows
+import ShardState
 import Sharding
 import Synchronization
 import Testing
@@ -94,7 +95,7 @@ import Testing
         _ = try second.ask("HELLO", "3")
         #expect(try first.ask("CLIENT", "TRACKING", "ON", "REDIRECT", "2") == "+OK\r\n")
         _ = try first.ask("GET", "a")
-        first.gateway.changed(KeyChanges([KeyChange(key: Array("a".utf8), events: [.set])]))
+        first.gateway.changed(KeyChanges([KeyChange(key: Array("a".utf8), events: [.string("set")])]))
         #expect(try second.ask("PING") == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n+PONG\r\n")
         #expect(second.service.reportsChanges)
     }

@@ -1,4 +1,4 @@
-import KeyValue
+import Commands
 import NIOCore
 import NIOEmbedded
 import Replica

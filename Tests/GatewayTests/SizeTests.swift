@@ -1,5 +1,4 @@
 import Gateway
-import KeyValue
 import Testing
 
 /// Requests at and beyond the limits, and short ones that stand for much.

@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Replica
 import Routing
+import ShardState
 import Sharding
 import Testing
 
@@ -165,9 +166,9 @@ private let exchanges: [Exchange] = [
     ) throws {
         let client = try TestClient()
         try client.send(request(["BITOP", operation, "d"] + Array(repeating: "a", count: 1_000)))
-        guard case .command(.mutation(.combineBits(_, _, let sources)))? = client.service.requests.first else {
+        guard case .command(.mutation(.write(let operation)))? = client.service.requests.first else {
             return #expect(Bool(false), "a mutation")
         }
-        #expect(sources.count == count)
+        #expect(operation.keyUses.dropFirst().count == count)
     }
 }

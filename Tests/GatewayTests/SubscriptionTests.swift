@@ -1,5 +1,5 @@
 import Gateway
-import KeyValue
+import ShardState
 import Testing
 
 @Suite struct SubscriptionTests {

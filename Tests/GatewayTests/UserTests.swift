@@ -1,7 +1,7 @@
 import Gateway
-import KeyValue
 import Replica
 import Routing
+import ShardState
 import Testing
 
 private let wrongPassword = "-WRONGPASS invalid username-password pair or user is disabled.\r\n"

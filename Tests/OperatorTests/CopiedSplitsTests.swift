@@ -1,6 +1,6 @@
-import KeyValue
 import Operator
 import Paxos
+import ShardState
 import Sharding
 import Testing
 

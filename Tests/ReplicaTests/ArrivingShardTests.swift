@@ -1,13 +1,16 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
 import Routing
+import Rows
+import ShardState
 import Sharding
 import Testing
 
 /// A router over `low`, `middle` from `low`, and `high` from `middle`. The shards are real tables, and answer when the test says so.
 @Suite struct ArrivingShardTests {
     private final class Shard: CommandExecutor {
+        let featureLevel: UInt16 = 0
         let id: ShardID
         var table = ShardTable()
         /// This node's own replica, where it is behind.
@@ -87,7 +90,7 @@ import Testing
 
     private func send(_ request: ServiceRequest) { router.execute(request) { [world] in world.replies.append($0) } }
 
-    private func append(_ text: String, to key: String) { send(.command(.mutation(.append(key: bytes(key), value: bytes(text))))) }
+    private func append(_ text: String, to key: String) { send(.command(.mutation(.write(Append(key: bytes(key), value: bytes(text)))))) }
 
     /// In each round every shard answers, and 5 ms pass.
     private func run(rounds: Int = 8) throws {
@@ -163,7 +166,7 @@ import Testing
 
     /// The new shard has recorded nothing, so it would take the commands.
     @Test func aRefusalForOtherKeysSendsNothingToAShardWithoutKeys() throws {
-        try low.table.run(.append(key: bytes("x"), value: bytes("old")))
+        try low.table.run(.write(Append(key: bytes("x"), value: bytes("old"))))
         try takeUpMap(highFrom: "low")
         try handOver(from: "m", to: "t", low, middle)()
         // A script names its first key, and then reads another one.
@@ -172,7 +175,7 @@ import Testing
         try run()
         #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
         let finish = try handOver(from: "a", to: "b", low, Shard("other"))
-        let flush = Transaction(conditions: [], commands: [.query(.get(key: bytes("x"))), .mutation(.deleteAll)])
+        let flush = Transaction(conditions: [], commands: [.query(.get(key: bytes("x"))), .mutation(.write(Flush()))])
         #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .outcome(.failed(.keysElsewhere)))
         try finish()
         #expect(try get("x") == found("old"))
@@ -180,7 +183,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func aFinishedSplitNeedsNoFormerShard(wasUsedBefore: Bool) throws {
-        try low.table.run(.append(key: bytes("x"), value: bytes("kept")))
+        try low.table.run(.write(Append(key: bytes("x"), value: bytes("kept"))))
         try takeUpMap()
         if wasUsedBefore { #expect(try get("x") == found("kept")) }
         try handOver(from: "m", low, middle)()
@@ -192,7 +195,7 @@ import Testing
     }
 
     @Test func aSplitThatHasNotBegunNeedsNoNewShard() throws {
-        try low.table.run(.append(key: bytes("x"), value: bytes("kept")))
+        try low.table.run(.write(Append(key: bytes("x"), value: bytes("kept"))))
         try takeUpMap()
         (middle.isDown, high.isDown) = (true, true)
         #expect(try get("x") == found("kept"))
@@ -208,7 +211,7 @@ import Testing
 
     /// The former shard has handed the keys over, and the replica here has not applied yet that they come. It finds nothing, and refuses nothing.
     @Test(arguments: [false, true]) func aLocalReadWaitsUntilTheKeysAreHere(isScan: Bool) throws {
-        try low.table.run(.append(key: bytes("m"), value: bytes("kept")))
+        try low.table.run(.write(Append(key: bytes("m"), value: bytes("kept"))))
         try takeUpMap()
         middle.local = middle.table
         try handOver(from: "m", low, middle)()
@@ -232,10 +235,10 @@ import Testing
 
     /// `FLUSHALL` names no key. It waits for the hand-over, and has to reach the keys that `high` has yet to get.
     @Test func allKeysAreDeletedWhereTheyAre() throws {
-        for key in ["a", "m", "x"] { try low.table.run(.append(key: bytes(key), value: [1])) }
+        for key in ["a", "m", "x"] { try low.table.run(.write(Append(key: bytes(key), value: [1]))) }
         try takeUpMap()
         let finish = try handOver(from: "m", low, middle)
-        #expect(try reply(to: .command(.mutation(.deleteAll))) == nil)
+        #expect(try reply(to: .command(.mutation(.write(Flush())))) == nil)
         try finish()
         try run()
         #expect(world.replies == [.outcome(.done)])
@@ -274,15 +277,16 @@ import Testing
     }
 
     @Test func aNodeWithAnOldMapDoesNotPassOverMovedKeys() throws {
-        for key in ["a", "m"] { try low.table.run(.append(key: bytes(key), value: [1])) }
+        for key in ["a", "m"] { try low.table.run(.write(Append(key: bytes(key), value: [1]))) }
         #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(2)))
         try handOver(from: "m", low, middle)()
         let cause = "keys of shard low have moved to a shard that this node does not know yet"
         #expect(try reply(to: .scan(cursor: 0, count: 9, pattern: nil, isLocal: false)) == .failed(.unavailable("\(cause): try again")))
         #expect(try reply(to: .count(isLocal: false)) == .failed(.unavailable("\(cause): try again")))
         let partly = ServiceReply.failed(.indeterminate("\(cause), so the command has reached only the others: try again"))
-        #expect(try reply(to: .command(.mutation(.deleteAll))) == partly)
-        #expect(try reply(to: .command(.mutation(.transaction(Transaction(conditions: [], commands: [.mutation(.deleteAll)]))))) == partly)
+        #expect(try reply(to: .command(.mutation(.write(Flush())))) == partly)
+        #expect(
+            try reply(to: .command(.mutation(.transaction(Transaction(conditions: [], commands: [.mutation(.write(Flush()))]))))) == partly)
         try takeUpMap()
         #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(1)))
     }

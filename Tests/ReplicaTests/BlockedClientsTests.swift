@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Testing
 
 /// Who may take an element, of those who wait for one.
@@ -22,21 +24,20 @@ import Testing
 
         func arrive(_ arrival: Int64, for keys: [String], kind: Collection.Kind = .list) {
             let names = keys.map { Array($0.utf8) }
-            let turn = CollectionCommand(.awaitTurn, names, numbers: [arrival, Int64(kind.rawValue)])
-            shard.server.execute(.query(.collection(turn)), isLocal: false) { [unowned self] reply in
+            let waiting = AwaitElements(keys: names, arrival: arrival, awaited: .elements(kind))
+            shard.server.execute(.query(.read(waiting)), isLocal: false) { [unowned self] reply in
                 if reply == .outcome(.integer(1)) { told.append(arrival) }
             }
         }
 
         func leave(_ arrival: Int64, _ key: String) {
-            let leaving = CollectionCommand(.leaveTurn, [Array(key.utf8)], numbers: [arrival])
-            shard.server.execute(.query(.collection(leaving)), isLocal: false) { _ in }
+            let leaving = StopAwaiting(keys: [Array(key.utf8)], arrival: arrival)
+            shard.server.execute(.query(.read(leaving)), isLocal: false) { _ in }
             shard.run(for: .milliseconds(0))
         }
 
-        func run(_ operation: CollectionCommand.Operation, _ key: String, numbers: [Int64] = [0, 1], items: String...) {
-            let command = CollectionCommand(operation, [Array(key.utf8)], numbers: numbers, items: items.map { Array($0.utf8) })
-            shard.server.execute(.mutation(.collection(command)), isLocal: false) { _ in }
+        func run(_ line: String) {
+            shard.server.execute(.mutation(.request(line)), isLocal: false) { _ in }
             shard.run(for: .milliseconds(0))
         }
     }
@@ -46,15 +47,15 @@ import Testing
         clients.wait(300, for: "q")
         clients.wait(100, for: "other", "q")
         clients.wait(200, for: "q")
-        clients.run(.listPush, "q", numbers: [1, 0], items: "1")
+        clients.run("RPUSH q 1")
         #expect(clients.told == [100])
         // The element is spoken for until it is taken.
-        clients.run(.listPush, "q", numbers: [1, 0], items: "2")
+        clients.run("RPUSH q 2")
         #expect(clients.told == [100, 200])
-        clients.run(.listPop, "q")
-        clients.run(.listPop, "q")
+        clients.run("LPOP q")
+        clients.run("LPOP q")
         #expect(clients.told == [100, 200])
-        clients.run(.listPush, "q", numbers: [1, 0], items: "3", "4", "5")
+        clients.run("RPUSH q 3 4 5")
         #expect(clients.told == [100, 200, 300])
         clients.wait(400, for: "q")
         #expect(clients.told == [100, 200, 300, 400])
@@ -63,15 +64,15 @@ import Testing
     @Test func aClientThatComesWithAnElementOvertakesNoOther() throws {
         let clients = try Clients()
         // The first write opens a session, in a batch of its own.
-        clients.run(.listPush, "other", numbers: [1, 0], items: "1")
+        clients.run("RPUSH other 1")
         clients.wait(1, for: "q")
         clients.shard.whileApplying = {
             clients.arrive(2, for: ["q"])
             clients.shard.server.endIteration()
         }
-        clients.run(.listPush, "q", numbers: [1, 0], items: "1")
+        clients.run("RPUSH q 1")
         #expect(clients.told == [1])
-        clients.run(.listPush, "q", numbers: [1, 0], items: "2")
+        clients.run("RPUSH q 2")
         #expect(clients.told == [1, 2])
     }
 
@@ -79,7 +80,7 @@ import Testing
         let clients = try Clients()
         clients.wait(1, for: "z", kind: .sortedSet)
         clients.wait(2, for: "z", kind: .sortedSet)
-        clients.run(.sortedAdd, "z", numbers: [0, 0], items: "a")
+        clients.run("ZADD z 0 a")
         #expect(clients.told == [1])
         clients.shard.run(for: .milliseconds(1_100))
         #expect(clients.told == [1, 2])
@@ -89,13 +90,13 @@ import Testing
     @Test func anotherKindOfValueIsNoElement() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
-        clients.run(.hashSet, "q", numbers: [0], items: "field", "value")
+        clients.run("HSET q field value")
         #expect(clients.told.isEmpty)
         clients.wait(2, for: "q")
         clients.wait(3, for: "q")
         #expect(clients.told == [2, 3], "an error is for everybody")
-        clients.run(.hashRemove, "q", numbers: [], items: "field")
-        clients.run(.listPush, "q", numbers: [1, 0], items: "1", "2")
+        clients.run("HDEL q field")
+        clients.run("RPUSH q 1 2")
         #expect(clients.told == [2, 3, 1])
     }
 
@@ -103,9 +104,9 @@ import Testing
     @Test func whatWasTakenIsNoLongerSpokenFor() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
-        clients.run(.listPush, "q", numbers: [1, 0], items: "1")
-        clients.run(.listPop, "q")
-        clients.run(.listPush, "q", numbers: [1, 0], items: "2")
+        clients.run("RPUSH q 1")
+        clients.run("LPOP q")
+        clients.run("RPUSH q 2")
         clients.wait(2, for: "q")
         #expect(clients.told == [1, 2])
     }
@@ -116,7 +117,7 @@ import Testing
         clients.wait(1, for: "q")
         clients.wait(2, for: "q")
         clients.leave(1, "q")
-        clients.run(.listPush, "q", numbers: [1, 0], items: "1")
+        clients.run("RPUSH q 1")
         #expect(clients.told == [2])
         clients.wait(3, for: "q")
         clients.leave(2, "q")
@@ -126,12 +127,12 @@ import Testing
     @Test func whoFindsNothingKeepsItsPlace() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
-        clients.run(.listPush, "q", numbers: [1, 0], items: "1")
+        clients.run("RPUSH q 1")
         // Another command takes it first.
-        clients.run(.listPop, "q")
+        clients.run("LPOP q")
         clients.wait(1, for: "q")
         clients.wait(2, for: "q")
-        clients.run(.listPush, "q", numbers: [1, 0], items: "2")
+        clients.run("RPUSH q 2")
         #expect(clients.told == [1, 1])
     }
 }

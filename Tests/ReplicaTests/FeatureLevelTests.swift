@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Testing
 
 @Suite struct FeatureLevelTests {
@@ -11,12 +13,12 @@ import Testing
         let shard = try LoneShard(supportedLevel: .first)
         shard.run()
         var replies: [ServiceReply] = []
-        shard.server.execute(.query(.range(key: key, .whole)), isLocal: false) { replies.append($0) }
-        shard.server.execute(.mutation(.setRange(key: key, offset: 0, value: key)), isLocal: false) { replies.append($0) }
+        shard.server.execute(.query(.request("GETRANGE ? 0 -1", [key])), isLocal: false) { replies.append($0) }
+        shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
         #expect(replies == [.failed(.unavailable(text)), .failed(.unavailable(text))])
         // The node's own table can answer. Older commands go to any leader.
-        shard.server.execute(.query(.range(key: key, .whole)), isLocal: true) { replies.append($0) }
-        #expect(shard.ask(.increment(key: key, by: 1)) == .outcome(.integer(1)))
+        shard.server.execute(.query(.request("GETRANGE ? 0 -1", [key])), isLocal: true) { replies.append($0) }
+        #expect(shard.ask(.write(Increment(key: key, by: 1))) == .outcome(.integer(1)))
         #expect(replies.last == .outcome(.value(nil)))
     }
 
@@ -24,9 +26,9 @@ import Testing
     @Test func aNewCommandWaitsForTheFirstLeader() throws {
         let shard = try LoneShard()
         var replies: [ServiceReply] = []
-        shard.server.execute(.mutation(.setRange(key: key, offset: 0, value: key)), isLocal: false) { replies.append($0) }
+        shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
         // Commands take effect in their order.
-        shard.server.execute(.mutation(.append(key: key, value: key)), isLocal: false) { replies.append($0) }
+        shard.server.execute(.mutation(.write(Append(key: key, value: key))), isLocal: false) { replies.append($0) }
         #expect(replies.isEmpty)
         shard.run()
         #expect(replies == [.outcome(.integer(1)), .outcome(.integer(2))])
@@ -36,12 +38,12 @@ import Testing
     @Test func anOlderCommandBehindARefusedOneIsCarriedOut() throws {
         let shard = try LoneShard(supportedLevel: .first)
         var replies: [ServiceReply] = []
-        shard.server.execute(.mutation(.setRange(key: key, offset: 0, value: key)), isLocal: false) { replies.append($0) }
+        shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
         shard.run(for: .milliseconds(900))
         #expect(replies.isEmpty)
         // The server has had no iteration since the group's time was over.
         shard.now = shard.now + .milliseconds(1_000)
-        shard.server.execute(.mutation(.increment(key: key, by: 1)), isLocal: false) { replies.append($0) }
+        shard.server.execute(.mutation(.write(Increment(key: key, by: 1))), isLocal: false) { replies.append($0) }
         shard.run()
         #expect(replies == [.failed(.unavailable(text)), .outcome(.integer(1))])
     }
@@ -50,7 +52,7 @@ import Testing
         let shard = try LoneShard(nodes: 3)
         shard.run()
         var replies: [ServiceReply] = []
-        shard.server.execute(.mutation(.setRange(key: key, offset: 0, value: key)), isLocal: false) { replies.append($0) }
+        shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
         shard.run(for: .milliseconds(6_000))
         #expect(replies == [.failed(.unavailable("no leader was reached in time: nothing happened"))])
     }

@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Sharding
 import Testing
 
@@ -13,14 +15,14 @@ struct KeySenderTests {
     /// Where many other keys have changed too, the key is read again before its former elements are through.
     @Test(arguments: [0, 2_000]) func aRecreatedKeyGetsNothingOfItsFormerElements(otherKeys: Int) throws {
         let move = try Move()
-        try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: (0..<40).map { Array("old \($0)".utf8) })))
+        try move.source.run(.request("SADD ? ?", [Self.key], (0..<40).map { Array("old \($0)".utf8) }))
         move.sender.start()
         #expect(try move.run { try !move.target.elements(of: Self.key).isEmpty })
         try #require(try move.target.elements(of: Self.key).count < 40, "it is on its way")
 
         move.deleted = move.source.table
-        #expect(try move.source.run(.delete(keys: [Self.key])) == .integer(1), "its shard has not handed it over yet")
-        #expect(try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: [Array("new".utf8)]))) == .integer(1))
+        #expect(try move.source.run(.write(DeleteKeys(keys: [Self.key]))) == .integer(1), "its shard has not handed it over yet")
+        #expect(try move.source.run(.request("SADD ? ?", [Self.key], [Array("new".utf8)])) == .integer(1))
         let elements = try move.source.elements(of: Self.key)
         let keys = [Self.key] + (0..<otherKeys).map { Array("m\($0)".utf8) }
         move.sender.changed(KeyChanges(keys.map { KeyChange(key: $0, events: []) }))
@@ -31,7 +33,7 @@ struct KeySenderTests {
     /// From then on nobody can write the keys until the rest is copied.
     @Test func aLargeCollectionIsCopiedBeforeItsKeyIsHandedOver() throws {
         let move = try Move()
-        try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: (0..<40).map { Array("member \($0)".utf8) })))
+        try move.source.run(.request("SADD ? ?", [Self.key], (0..<40).map { Array("member \($0)".utf8) }))
         move.sender.start()
         #expect(move.run { move.sender.stage == .handingOver })
         #expect(try move.target.elements(of: Self.key).count == 40)
@@ -42,14 +44,14 @@ struct KeySenderTests {
         let move = try Move()
         let hot = Array("m0".utf8)
         for number in 0..<2_000 {
-            try move.source.run(.set(key: Array("m\(number)".utf8), value: [1], condition: .always, returnsPrevious: false))
+            try move.source.run(.write(SetString(key: Array("m\(number)".utf8), value: [1])))
         }
-        try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: (0..<40).map { Array("member \($0)".utf8) })))
+        try move.source.run(.request("SADD ? ?", [Self.key], (0..<40).map { Array("member \($0)".utf8) }))
         let collection = try #require(try move.source.table.rows.collection(of: Self.key))
-        let place = try #require(try move.source.elements(of: Self.key).first?.place)
+        let subkey = try #require(try move.source.elements(of: Self.key).first?.subkey)
         move.sender.start()
         let isFinished = move.run {
-            let element = ElementChange(collection: collection.id, place: place)
+            let element = ElementChange(collection: collection.id, subkey: subkey)
             if move.sender.stage != .handingOver {
                 move.sender.changed(KeyChanges([KeyChange(key: hot, events: [])], elements: [element]))
             }
@@ -64,8 +66,8 @@ struct KeySenderTests {
         func write(_ number: Int) -> Mutation {
             let items = (0..<40).map { Array("\(number) \($0)".utf8) }
             return isCollection
-                ? .collection(CollectionCommand(.setAdd, [Self.key], items: items))
-                : .set(key: Self.key, value: items[0], condition: .always, returnsPrevious: false)
+                ? .request("SADD ? ?", [Self.key], items)
+                : .write(SetString(key: Self.key, value: items[0]))
         }
         let (move, watch) = (try Move(), Query.modifiedSlots(keys: [Self.key]))
         var seen: [Outcome] = []
@@ -87,11 +89,10 @@ struct KeySenderTests {
         let move = try Move()
         let fields = (0..<40).map { Array("field \($0)".utf8) }
         func expire(at time: Int64) throws {
-            try move.source.run(
-                .collection(CollectionCommand(.hashExpire, [Self.key], numbers: TimeToLive.until(time).numbers + [0], items: fields)))
-            try move.source.run(.expire(key: Self.key, .until(time), condition: .always))
+            try move.source.run(.request("HPEXPIREAT ? \(time) FIELDS \(fields.count) ?", [Self.key], fields))
+            try move.source.run(.write(Expire(key: Self.key, .until(time), condition: .always)))
         }
-        try move.source.run(.collection(CollectionCommand(.hashSet, [Self.key], numbers: [0], items: fields.flatMap { [$0, [1]] })))
+        try move.source.run(.request("HSET ? ?", [Self.key], fields.flatMap { [$0, [1]] }))
         try expire(at: 100)
         move.target.time = 200
         move.sender.start()
@@ -99,7 +100,7 @@ struct KeySenderTests {
         let (id, before) = (try #require(try move.source.table.rows.collection(of: Self.key)).id, try move.source.elements(of: Self.key))
         try expire(at: 900)
         let after = try move.source.elements(of: Self.key)
-        let changes = (before + after).map { ElementChange(collection: id, place: $0.place) }
+        let changes = (before + after).map { ElementChange(collection: id, subkey: $0.subkey) }
         move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
         #expect(move.run { move.sender.stage == .finished })
         #expect(try move.target.elements(of: Self.key) == after)
@@ -109,12 +110,11 @@ struct KeySenderTests {
     @Test func expiryOfAHalfCopiedHashDoesNotTrap() throws {
         let move = try Move()
         let fields = (0..<3).map { Array("field \($0)".utf8) }
-        try move.source.run(.collection(CollectionCommand(.hashSet, [Self.key], numbers: [0], items: fields.flatMap { [$0, [1]] })))
-        try move.source.run(
-            .collection(CollectionCommand(.hashExpire, [Self.key], numbers: TimeToLive.until(100).numbers + [0], items: fields)))
+        try move.source.run(.request("HSET ? ?", [Self.key], fields.flatMap { [$0, [1]] }))
+        try move.source.run(.request("HPEXPIREAT ? 100 FIELDS \(fields.count) ?", [Self.key], fields))
         var header = try #require(try move.source.table.rows.collection(of: Self.key))
         header.count = 1
-        let elements = try move.source.elements(of: Self.key).map { TransferredRow.ChangedElement(place: $0.place, value: $0.value) }
+        let elements = try move.source.elements(of: Self.key).map { TransferredRow.ChangedElement(subkey: $0.subkey, value: $0.value) }
         let rows: [TransferredRow] = [.collection(key: Self.key, header, expiresAt: nil, isNew: true), .elements(key: Self.key, elements)]
         try move.target.run(.transfer(.prepare(attempt: 1, .all)))
         try move.target.run(.transfer(.put(attempt: 1, rows, ignoresExpiry: false)))
@@ -127,14 +127,14 @@ struct KeySenderTests {
     @Test func aRenamedCollectionLeavesNothingUnderItsFormerKey() throws {
         let (move, other) = (try Move(), Array("m2".utf8))
         let members = (0..<15).map { Array("member \($0)".utf8) }
-        try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: members)))
+        try move.source.run(.request("SADD ? ?", [Self.key], members))
         let (id, before) = (try #require(try move.source.table.rows.collection(of: Self.key)).id, try move.source.elements(of: Self.key))
         move.sender.start()
         #expect(try move.run { try !move.target.elements(of: Self.key).isEmpty })
-        try move.source.run(.collection(CollectionCommand(.setRemove, [Self.key], items: Array(members.dropFirst(2)))))
-        try move.source.run(.rename(key: Self.key, destination: other, replaces: true))
-        try move.source.run(.collection(CollectionCommand(.setAdd, [Self.key], items: [Array("new".utf8)])))
-        let changes = before.map { ElementChange(collection: id, place: $0.place) }
+        try move.source.run(.request("SREM ? ?", [Self.key], Array(members.dropFirst(2))))
+        try move.source.run(.write(RenameKey(key: Self.key, destination: other, replaces: true)))
+        try move.source.run(.request("SADD ? ?", [Self.key], [Array("new".utf8)]))
+        let changes = before.map { ElementChange(collection: id, subkey: $0.subkey) }
         move.sender.changed(KeyChanges([Self.key, other].map { KeyChange(key: $0, events: []) }, elements: changes))
         let expected = try [Self.key, other].map(move.source.elements)
         #expect(move.run { move.sender.stage == .finished })
@@ -164,15 +164,14 @@ struct KeySenderTests {
         func write() throws {
             number += 1
             guard isOneList else {
-                let pairs = (0..<3).map { Mutation.Pair(key: Array("m\(number).\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
-                try move.source.run(.setMany(pairs: pairs))
+                let pairs = (0..<3).map { SetStrings.Pair(key: Array("m\(number).\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
+                try move.source.run(.write(SetStrings(pairs: pairs)))
                 return move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
             }
-            try move.source.run(
-                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [1], count: 20))))
+            try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 20)))
             let id = try #require(try move.source.table.rows.collection(of: Self.key)).id
             let last = move.source.table.rows.elements(in: ElementRange(from: [1], to: [2], isReversed: true), of: id, limit: 20)
-            let changes = last.map { ElementChange(collection: id, place: $0.place) }
+            let changes = last.map { ElementChange(collection: id, subkey: $0.subkey) }
             move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
         }
         try write()
@@ -190,8 +189,8 @@ struct KeySenderTests {
         let move = try Move()
         let keys = [Self.key, Array("mn".utf8)]
         try move.source.run(.watchAbsent(keys: keys))
-        try move.source.run(.increment(key: keys[1], by: 1))
-        try move.source.run(.delete(keys: [keys[1]]))
+        try move.source.run(.write(Increment(key: keys[1], by: 1)))
+        try move.source.run(.write(DeleteKeys(keys: [keys[1]])))
         let seen = try move.source.table.answer(.modifiedSlots(keys: keys))
         try #require(seen != .integers([0, 0]))
         move.sender.start()
@@ -204,8 +203,8 @@ struct KeySenderTests {
         let move = try Move()
         // Steps do not grow on such a link.
         move.bytesPerMillisecond = 1_000
-        let pairs = (0..<30).map { Mutation.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 140_000)) }
-        try move.source.run(.setMany(pairs: pairs))
+        let pairs = (0..<30).map { SetStrings.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 140_000)) }
+        try move.source.run(.write(SetStrings(pairs: pairs)))
         move.sender.start()
         let isFinished = move.run {
             move.now = move.now + .milliseconds(100)
@@ -224,8 +223,7 @@ struct KeySenderTests {
         let move = try Move()
         let keys = (0..<20).map { Array("m\($0)".utf8) }
         for key in keys {
-            try move.source.run(
-                .collection(CollectionCommand(.listPush, [key], numbers: [1, 0], items: Array(repeating: [1], count: 100))))
+            try move.source.run(.request("RPUSH ? ?", [key], Array(repeating: [1], count: 100)))
         }
         move.sender.start()
         var hasHeld = false
@@ -247,8 +245,8 @@ struct KeySenderTests {
     func stepsGrowWhileClientsWait(bytesPerMillisecond: Int64, steps: ClosedRange<UInt64>) throws {
         let move = try Move()
         move.bytesPerMillisecond = bytesPerMillisecond
-        let pairs = (0..<100).map { Mutation.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
-        try move.source.run(.setMany(pairs: pairs))
+        let pairs = (0..<100).map { SetStrings.Pair(key: Array("m\($0)".utf8), value: Array(repeating: 1, count: 200_000)) }
+        try move.source.run(.write(SetStrings(pairs: pairs)))
         move.sender.start()
         try #require(move.run { move.target.table.rows.count == 100 })
         move.sender.changed(KeyChanges(pairs.map { KeyChange(key: $0.key, events: []) }))
@@ -263,9 +261,8 @@ struct KeySenderTests {
         var last: UInt8 = 0
         func replace() throws {
             last &+= 1
-            try move.source.run(.delete(keys: [Self.key]))
-            try move.source.run(
-                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [last], count: 12))))
+            try move.source.run(.write(DeleteKeys(keys: [Self.key])))
+            try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [last], count: 12)))
             move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])]))
         }
         try replace()
@@ -287,8 +284,7 @@ struct KeySenderTests {
         let move = try Move(elementsAtOnce: 4_096)
         let keys = (0..<64).map { Array("m\($0)".utf8) }
         for key in keys {
-            try move.source.run(
-                .collection(CollectionCommand(.listPush, [key], numbers: [1, 0], items: Array(repeating: [1], count: 300))))
+            try move.source.run(.request("RPUSH ? ?", [key], Array(repeating: [1], count: 300)))
         }
         move.sender.start()
         try #require(move.run { move.sender.stage == .finished })
@@ -303,16 +299,15 @@ struct KeySenderTests {
     @Test func aQueueWithMoreChangesThanElementsIsCopiedAgain() throws {
         let move = try Move()
         func push(_ value: UInt8) throws {
-            try move.source.run(
-                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [value], count: 30))))
+            try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [value], count: 30)))
         }
         try push(1)
         move.sender.start()
         try #require(move.run { move.target.table.rows.count == 1 })
         try push(2)
-        try move.source.run(.collection(CollectionCommand(.listTrim, [Self.key], numbers: [-30, -1])))
+        try move.source.run(.request("LTRIM ? -30 -1", [Self.key]))
         let id = try #require(try move.source.table.rows.collection(of: Self.key)).id
-        let passed = (0..<5_000).map { ElementChange(collection: id, place: [0, UInt8($0 / 256), UInt8($0 % 256)]) }
+        let passed = (0..<5_000).map { ElementChange(collection: id, subkey: [0, UInt8($0 / 256), UInt8($0 % 256)]) }
         move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: passed))
         try #require(move.run(steps: 50) { move.sender.stage == .finished })
         let list = try #require(try move.target.table.rows.collection(of: Self.key))
@@ -324,18 +319,17 @@ struct KeySenderTests {
     @Test(arguments: [true, false]) func aListThatOutrunsTheCopyIsHandedOverAnyway(isCapped: Bool) throws {
         let move = try Move()
         var last: UInt8 = 0
-        func places() throws -> Set<ElementChange> {
+        func subkeys() throws -> Set<ElementChange> {
             guard let id = try move.source.table.rows.collection(of: Self.key)?.id else { return [] }
             let elements = move.source.table.rows.elements(in: ElementRange(from: [0], to: [255]), of: id, limit: .max)
-            return Set(elements.map { ElementChange(collection: id, place: $0.place) })
+            return Set(elements.map { ElementChange(collection: id, subkey: $0.subkey) })
         }
         func write() throws {
-            let before = try places()
+            let before = try subkeys()
             last &+= 1
-            try move.source.run(
-                .collection(CollectionCommand(.listPush, [Self.key], numbers: [1, 0], items: Array(repeating: [last], count: 100))))
-            if isCapped { try move.source.run(.collection(CollectionCommand(.listTrim, [Self.key], numbers: [-300, -1]))) }
-            let changes = try places().symmetricDifference(before).sorted { $0.place.lexicographicallyPrecedes($1.place) }
+            try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [last], count: 100)))
+            if isCapped { try move.source.run(.request("LTRIM ? -300 -1", [Self.key])) }
+            let changes = try subkeys().symmetricDifference(before).sorted { $0.subkey.lexicographicallyPrecedes($1.subkey) }
             move.sender.changed(KeyChanges([KeyChange(key: Self.key, events: [])], elements: changes))
         }
         try write()
@@ -358,7 +352,7 @@ struct KeySenderTests {
         let other = KeyBounds(lower: Self.key, upper: nil)
         try move.target.run(.transfer(.prepare(attempt: 1, other)))
         try move.target.run(.transfer(.open(attempt: 1, time: 0, slotsBefore: 0)))
-        try move.source.run(.set(key: Self.key, value: [1], condition: .always, returnsPrevious: false))
+        try move.source.run(.write(SetString(key: Self.key, value: [1])))
         move.sender.start()
         #expect(move.run { move.sender.refusal == .shardNotEmpty })
         #expect(move.isIdle)

@@ -1,7 +1,9 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
 import Routing
+import Rows
+import ShardState
 import Sharding
 import Simulator
 
@@ -133,7 +135,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                     key, row,
                     { number in
                         let value = [UInt8](number.utf8)
-                        let set = Mutation.set(key: key, value: value, condition: .always, returnsPrevious: false)
+                        let set = Mutation.write(SetString(key: key, value: value))
                         let transaction = Transaction(
                             conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: nil)],
                             commands: [.mutation(set)],
@@ -168,8 +170,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                     let outcome = try? machine.apply(command, slot: row.slot.rawValue, stamp: row.entry.stamp.rawValue, to: &rows)
                 else { continue }
                 var changes: KeyChanges?
-                if reportsChanges, case .collection(let change) = command.mutation {
-                    changes = KeyChanges(change.keys.map { KeyChange(key: $0, events: command.mutation.events(of: $0, isRemoved: false)) })
+                if reportsChanges, case .write(let write) = command.mutation, write.code.isCollection {
+                    changes = KeyChanges(write.keyUses.map { KeyChange(key: $0.key, events: write.events(for: $0.key)) })
                 }
                 applied.append(AppliedCommand(session: command.session, sequence: command.sequence, outcome: outcome, changes: changes))
             }

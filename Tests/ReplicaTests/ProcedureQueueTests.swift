@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Testing
 
 @Suite struct ProcedureQueueTests {
@@ -44,7 +46,7 @@ import Testing
     @Test func itBeginsAgainIfItsRowsHaveChanged() throws {
         let client = try Client()
         client.begin(procedure)
-        #expect(client.shard.ask(.set(key: [7], value: [UInt8]("10".utf8), condition: .always, returnsPrevious: false)) != nil)
+        #expect(client.shard.ask(.write(SetString(key: [7], value: [UInt8]("10".utf8)))) != nil)
         client.shard.finishProcedure(with: "1")
         client.shard.run()
         #expect(client.replies.isEmpty)
@@ -69,7 +71,7 @@ import Testing
     @Test func otherCommandsDoNotWaitForIt() throws {
         let client = try Client()
         client.begin(procedure)
-        #expect(client.shard.ask(.increment(key: [8], by: 1)) == .outcome(.integer(1)))
+        #expect(client.shard.ask(.write(Increment(key: [8], by: 1))) == .outcome(.integer(1)))
         #expect(client.replies.isEmpty)
     }
 }

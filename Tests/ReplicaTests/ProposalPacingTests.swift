@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Testing
 
 @Suite("When a leader proposes what has gathered")
@@ -37,10 +38,10 @@ struct ProposalPacingTests {
 
     @Test func aBatchIsNoLongerThanOthersCanWaitFor() throws {
         let shard = try LoneShard()
-        #expect(shard.ask(.set(key: [1], value: [1], condition: .always, returnsPrevious: false)) != nil)
+        #expect(shard.ask(.write(SetString(key: [1], value: [1]))) != nil)
         var answered = 0
         for number in 0..<1500 {
-            let mutation = Mutation.set(key: [UInt8(number % 256)], value: [1], condition: .always, returnsPrevious: false)
+            let mutation = Mutation.write(SetString(key: [UInt8(number % 256)], value: [1]))
             shard.server.execute(.mutation(mutation), isLocal: false) { _ in answered += 1 }
         }
         shard.run()

@@ -1,39 +1,37 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Testing
 
 /// A consumer reads its pending entries again.
 @Suite struct RedeliveryTests {
-    private func command(_ operation: CollectionCommand.Operation, _ numbers: [Int64], _ items: String...) -> CollectionCommand {
-        CollectionCommand(operation, [Array("stream".utf8)], numbers: numbers, items: items.map { Array($0.utf8) })
-    }
-
-    private func read(count: Int64 = -1, as consumer: String = "ada") -> Mutation {
-        .collection(command(.groupRead, [count, 0, 0, 0], "group", consumer))
+    private func read(count: Int? = nil, as consumer: String = "ada") -> Mutation {
+        .request("XREADGROUP GROUP group \(consumer) \(count.map { "COUNT \($0)" } ?? "") STREAMS stream 0")
     }
 
     /// Three entries have been pending for a minute.
     private func shard(at level: FeatureLevel) throws -> LoneShard {
         let shard = try LoneShard(supportedLevel: level)
         shard.run()
-        for number: Int64 in 1...3 { _ = shard.ask(.collection(command(.streamAdd, [0, 2, number, 0], "a", "b"))) }
-        _ = shard.ask(.collection(command(.groupCreate, [0, 0, 0, 0], "group")))
-        _ = shard.ask(.collection(command(.groupRead, [-1, 0, -1, -1], "group", "ada")))
+        for number in 1...3 { _ = shard.ask(.request("XADD stream \(number)-0 a b")) }
+        _ = shard.ask(.request("XGROUP CREATE stream group 0 ENTRIESREAD 0"))
+        _ = shard.ask(.request("XREADGROUP GROUP group ada STREAMS stream >"))
         shard.run(for: .milliseconds(60_000))
         return shard
     }
 
     /// A transaction goes through the log, and so reads at the log's time.
-    private func rows(_ shard: LoneShard, _ question: CollectionCommand) -> [Outcome] {
-        let reply = shard.ask(.transaction(Transaction(conditions: [], commands: [.query(.collection(question))])))
+    private func rows(_ shard: LoneShard, _ question: String) -> [Outcome] {
+        let reply = shard.ask(.transaction(Transaction(conditions: [], commands: [.query(.request(question))])))
         guard case .outcome(.transaction(let outcomes?))? = reply, case .items(let rows)? = outcomes.first else { return [] }
         return rows
     }
 
     /// Of each pending entry how often it was delivered, and whether it is idle.
     private func pending(_ shard: LoneShard) -> [String] {
-        rows(shard, command(.groupPending, [0, 0, -1, -1, 10, 0], "group")).map { row in
+        rows(shard, "XPENDING stream group - + 10").map { row in
             guard case .items(let parts) = row, case .integer(let idle) = parts[2], case .integer(let count) = parts[3] else { return "?" }
             return "\(count) \(idle >= 60_000 ? "idle" : "fresh")"
         }
@@ -49,7 +47,7 @@ import Testing
 
     @Test func aDeletedEntryIsNotDelivered() throws {
         let shard = try shard(at: .third)
-        _ = shard.ask(.collection(command(.streamRemove, [2, 0])))
+        _ = shard.ask(.request("XDEL stream 2-0"))
         _ = shard.ask(read())
         #expect(pending(shard) == ["2 fresh", "1 idle", "2 fresh"])
     }
@@ -57,7 +55,7 @@ import Testing
     @Test(arguments: [FeatureLevel.replicatedSettings, .third]) func aNewConsumerIsCreated(level: FeatureLevel) throws {
         let shard = try shard(at: level)
         _ = shard.ask(read(as: "bob"))
-        #expect(rows(shard, command(.streamDescribe, [2], "group")).count == (level == .third ? 2 : 1))
+        #expect(rows(shard, "XINFO CONSUMERS stream group").count == (level == .third ? 2 : 1))
     }
 
     @Test func belowTheLevelTheReplyIsTheSameAndNothingChanges() throws {
@@ -66,8 +64,9 @@ import Testing
         #expect(pending(old) == ["1 idle", "1 idle", "1 idle"])
     }
 
-    @Test func theNewOperationNeedsItsLevelAlsoInATransaction() {
-        let again = Redelivery.counted(in: read(), atLevel: 3)
+    @Test func theNewOperationNeedsItsLevelAlsoInATransaction() throws {
+        let write = try #require(Command.mutation(read()).operation as? any WriteOperation)
+        let again = Mutation.write(Redelivery.counted(in: write, atLevel: 3))
         #expect(again.neededLevel == 3 && read().neededLevel == 2)
         #expect(Mutation.transaction(Transaction(conditions: [], commands: [.mutation(again)])).neededLevel == 3)
     }

@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Testing
 
 @Suite struct RefusedWritesTests {
@@ -28,7 +29,7 @@ import Testing
         shard.run()
         var replies: [ServiceReply] = []
         for number in 0..<count {
-            shard.server.execute(.mutation(.append(key: [1], value: [UInt8(number)])), isLocal: false) { replies.append($0) }
+            shard.server.execute(.mutation(.write(Append(key: [1], value: [UInt8(number)]))), isLocal: false) { replies.append($0) }
         }
         let whileRefused = sent(shard, from: 0) { .refused(session: $0, sequence: $1, .notLeader(nil)) }
         #expect(whileRefused < 4 * count, "\(whileRefused) messages for \(count) writes")

@@ -1,7 +1,9 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
 import Routing
+import Rows
+import ShardState
 import Sharding
 import Testing
 
@@ -78,7 +80,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
 
     @Test func aBusyLeaderIsAskedAgainUntilItOnlyRefuses() throws {
         let node = try RemoteNode()
-        node.shard.execute(.mutation(.delete(keys: [[1]])), isLocal: false) { _ in }
+        node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
         guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         for (refusal, next) in [(Refusal.busy, n2), (.notLeader(nil), n2), (.notLeader(nil), n3)] {
             node.shard.received(.refused(session: session, sequence: sequence, refusal), from: n2)
@@ -91,7 +93,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     @Test func whatABusyLeaderHasTakenIsNotSentAgain() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []
-        for key in UInt8(2)...9 { node.shard.execute(.mutation(.delete(keys: [[key]])), isLocal: false) { replies.append($0) } }
+        for key in UInt8(2)...9 { node.shard.execute(.mutation(.write(DeleteKeys(keys: [[key]]))), isLocal: false) { replies.append($0) } }
         guard case .propose(let session, 1, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         node.shard.received(.outcome(session: session, sequence: 1, .done), from: n2)
         #expect(node.takeSent().count == 8)
@@ -111,7 +113,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         let node = try RemoteNode()
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
         guard case .query(let token, _) = node.takeSent().first?.message else { throw Unexpected() }
-        node.shard.execute(.mutation(.delete(keys: [[1]])), isLocal: false) { _ in }
+        node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
         guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         node.shard.received(.queryRefused(token: token, .notLeader(nil)), from: n2)
         node.run(for: .milliseconds(60))
@@ -141,7 +143,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
 
     @Test func changesComeFromANodeThatHasThem() throws {
         let node = try RemoteNode()
-        let change = KeyChanges([KeyChange(key: [1], events: [.set])])
+        let change = KeyChanges([KeyChange(key: [1], events: [.string("set")])])
         node.shard.reportChanges(true)
         node.run(for: .milliseconds(10))
         #expect(node.takeSent().map(\.message) == [.changesWanted])
@@ -176,11 +178,11 @@ private final class RemoteNode: NetworkPort, TimingPort {
 @Suite struct ChangeWatcherTests {
     @Test func aMemberTellsOtherNodesWhatHasChanged() throws {
         let shard = try LoneShard()
-        #expect(shard.ask(.set(key: [1], value: [1], condition: .always, returnsPrevious: false)) != nil)
+        #expect(shard.ask(.write(SetString(key: [1], value: [1]))) != nil)
         shard.hear(.changesWanted, from: 9)
         let first = shard.sent.compactMap { if case .changes(let number, let changes) = $0.message { (number, changes) } else { nil } }
         #expect(first.map(\.1) == [KeyChanges()])
-        let addition = Mutation.collection(CollectionCommand(.setAdd, [[5]], items: [[1]]))
+        let addition = Mutation.request("SADD ? ?", [[5]], [[1]])
         _ = shard.ask(addition)
         let all = shard.sent.compactMap { if case .changes(let number, let changes) = $0.message { (number, changes) } else { nil } }
         #expect(all.last?.1?.changes.map(\.key) == [[5]] && all.last?.0 == first[0].0 + 1)

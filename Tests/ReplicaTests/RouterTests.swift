@@ -1,13 +1,16 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
 import Routing
+import Rows
+import ShardState
 import Sharding
 import Testing
 
 /// A router over shards with prepared answers. The shards record the requests that they get.
 @Suite struct RouterTests {
     private final class Shard: CommandExecutor {
+        let featureLevel: UInt16 = 0
         var asked: [Command] = []
         var answer: (Command) -> ServiceReply = { _ in .outcome(.done) }
 
@@ -82,7 +85,7 @@ import Testing
     private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
     @Test func aCommandForOneKeyGoesToItsShardAsItIs() {
-        let command = Command.mutation(.increment(key: bytes("b1"), by: 2))
+        let command = Command.mutation(.write(Increment(key: bytes("b1"), by: 2)))
         second.answer = { _ in .outcome(.integer(5)) }
         #expect(reply(to: .command(command)) == .outcome(.integer(5)))
         #expect(second.asked == [command])
@@ -92,12 +95,12 @@ import Testing
     @Test func aKeyOutsideEveryRangeIsToldTheRanges() {
         let failure = ServiceReply.failed(.noShard("no shard owns 'foo': shard1 a*, shard2 b*"))
         #expect(reply(to: .command(.query(.get(key: bytes("foo"))))) == failure)
-        #expect(reply(to: .command(.mutation(.delete(keys: [bytes("a"), bytes("foo")])))) == failure)
+        #expect(reply(to: .command(.mutation(.write(DeleteKeys(keys: [bytes("a"), bytes("foo")]))))) == failure)
         #expect(first.asked.isEmpty, "nothing happened")
     }
 
     @Test func manyKeysOfOneShardStayOneCommand() {
-        let command = Command.query(.getMany(keys: [bytes("a1"), bytes("a2")]))
+        let command = Command.query(.read(GetStrings(keys: [bytes("a1"), bytes("a2")])))
         first.answer = { _ in .outcome(.values([nil, [1]])) }
         #expect(reply(to: .command(command)) == .outcome(.values([nil, [1]])))
         #expect(first.asked == [command])
@@ -105,26 +108,26 @@ import Testing
 
     @Test func valuesOfTwoShardsComeBackInTheOrderAsked() {
         let answer: (Command) -> ServiceReply = { command in
-            guard case .query(.getMany(let keys)) = command else { return .outcome(.done) }
+            guard let keys = (command.operation as? GetStrings)?.keys else { return .outcome(.done) }
             return .outcome(.values(keys))
         }
         (first.answer, second.answer) = (answer, answer)
         let keys = ["b1", "a1", "b2", "a1", "b1"].map(bytes)
-        #expect(reply(to: .command(.query(.getMany(keys: keys)))) == .outcome(.values(keys)))
-        #expect(first.asked == [.query(.getMany(keys: [bytes("a1"), bytes("a1")]))])
-        #expect(second.asked == [.query(.getMany(keys: [bytes("b1"), bytes("b2"), bytes("b1")]))])
+        #expect(reply(to: .command(.query(.read(GetStrings(keys: keys))))) == .outcome(.values(keys)))
+        #expect(first.asked == [.query(.read(GetStrings(keys: [bytes("a1"), bytes("a1")])))])
+        #expect(second.asked == [.query(.read(GetStrings(keys: [bytes("b1"), bytes("b2"), bytes("b1")])))])
     }
 
     @Test func deletedKeysOfTwoShardsAreAddedUp() {
         first.answer = { _ in .outcome(.integer(1)) }
         second.answer = { _ in .outcome(.integer(2)) }
         let keys = ["a1", "b1", "b2"].map(bytes)
-        #expect(reply(to: .command(.mutation(.delete(keys: keys)))) == .outcome(.integer(3)))
-        #expect(reply(to: .localQuery(.exists(keys: keys))) == .outcome(.integer(3)))
+        #expect(reply(to: .command(.mutation(.write(DeleteKeys(keys: keys))))) == .outcome(.integer(3)))
+        #expect(reply(to: .localQuery(.read(CountExisting(keys: keys)))) == .outcome(.integer(3)))
     }
 
     @Test func aDeleteOfWhichOnePartMayHaveHappenedIsIndefinite() {
-        let command = ServiceRequest.command(.mutation(.delete(keys: ["a1", "b1"].map(bytes))))
+        let command = ServiceRequest.command(.mutation(.write(DeleteKeys(keys: ["a1", "b1"].map(bytes)))))
         first.answer = { _ in .outcome(.integer(1)) }
         second.answer = { _ in .failed(.unavailable("no leader")) }
         guard case .failed(let failure) = reply(to: command) else { return #expect(Bool(false), "failed") }
@@ -136,25 +139,26 @@ import Testing
     @Test func aReadOfWhichOnePartFailsFailsDefinitely() {
         first.answer = { _ in .outcome(.values([[1]])) }
         second.answer = { _ in .failed(.stale("too old")) }
-        #expect(reply(to: .localQuery(.getMany(keys: ["a1", "b1"].map(bytes)))) == .failed(.stale("too old")))
+        #expect(reply(to: .localQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) == .failed(.stale("too old")))
         second.answer = { _ in .outcome(.values([])) }
-        guard case .failed(.unavailable) = reply(to: .localQuery(.getMany(keys: ["a1", "b1"].map(bytes)))) else {
+        guard case .failed(.unavailable) = reply(to: .localQuery(.read(GetStrings(keys: ["a1", "b1"].map(bytes))))) else {
             return #expect(Bool(false), "an answer that does not fit is no answer")
         }
     }
 
     @Test func anAtomicCommandStaysWithinOneShard() {
-        let pairs = ["a1", "b1"].map { Mutation.Pair(key: bytes($0), value: []) }
+        let pairs = ["a1", "b1"].map { SetStrings.Pair(key: bytes($0), value: []) }
         let text = "an atomic command must stay within one shard, but 'a1' is in shard1 and 'b1' in shard2: send one command for each shard"
-        #expect(reply(to: .command(.mutation(.setMany(pairs: pairs)))) == .failed(.crossShard(text)))
+        #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: pairs))))) == .failed(.crossShard(text)))
         #expect(first.asked.isEmpty && second.asked.isEmpty)
-        #expect(reply(to: .command(.mutation(.setMany(pairs: [pairs[0]])))) == .outcome(.done))
+        #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: [pairs[0]]))))) == .outcome(.done))
         let (one, other) = (bytes("a1"), bytes("b1"))
         let commands: [Command] = [
-            .mutation(.setManyIfAbsent(pairs: pairs)), .mutation(.copy(key: one, destination: other, replaces: true)),
-            .mutation(.rename(key: one, destination: other, replaces: true)),
-            .mutation(.combineBits(.or, destination: one, sources: [one, other])),
-            .query(.commonSubsequence(key: one, other: other, answer: .length)),
+            .mutation(.write(SetStrings(pairs: pairs, onlyIfAbsent: true))),
+            .mutation(.write(CopyKey(key: one, destination: other, replaces: true))),
+            .mutation(.write(RenameKey(key: one, destination: other, replaces: true))),
+            .mutation(.request("BITOP OR a1 a1 b1")),
+            .query(.request("LCS a1 b1 LEN")),
         ]
         for command in commands { #expect(reply(to: .command(command)) == .failed(.crossShard(text)), "\(command)") }
     }

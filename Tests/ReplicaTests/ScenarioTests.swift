@@ -1,7 +1,9 @@
-import KeyValue
+import Commands
 import Linearizability
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Sharding
 import Simulator
 import Testing

@@ -1,15 +1,17 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Testing
 
 private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
 
 private func set(_ key: String, _ value: String) -> Mutation {
-    .set(key: bytes(key), value: bytes(value), condition: .always, returnsPrevious: false)
+    .write(SetString(key: bytes(key), value: bytes(value)))
 }
 
-private func push(_ key: String) -> Mutation { .collection(CollectionCommand(.listPush, [bytes(key)], numbers: [1], items: [[1]])) }
+private func push(_ key: String) -> Mutation { .request("RPUSH ? ?", [bytes(key)], [[1]]) }
 
 /// A leader whose scripts the test plays, one read at a time.
 private final class Leader: ProcedurePort {
@@ -120,7 +122,7 @@ private final class Leader: ProcedurePort {
         leader.find("a")
         leader.send("other", set("c", "1"))
         #expect(leader.find("c") != nil)
-        leader.send("both", .setMany(pairs: ["a", "b"].map { Mutation.Pair(key: bytes($0), value: [1]) }))
+        leader.send("both", .write(SetStrings(pairs: ["a", "b"].map { SetStrings.Pair(key: bytes($0), value: [1]) })))
         #expect(leader.find("b") == nil)
     }
 
@@ -129,7 +131,7 @@ private final class Leader: ProcedurePort {
         let leader = try Leader(supportedLevel: level)
         leader.provokeConflict()
         leader.find("k")
-        leader.send("second", .append(key: bytes("k"), value: bytes("3")))
+        leader.send("second", .write(Append(key: bytes("k"), value: bytes("3"))))
         #expect(leader.answered == ["first"])
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")), "reads go on")
         leader.finish(set("k", "2"))
@@ -164,7 +166,7 @@ private final class Leader: ProcedurePort {
         leader.send("plain", set("k", "1"))
         for _ in 0..<10 {
             guard let name = leader.current?.name else { break }
-            leader.finish(.append(key: bytes("order"), value: bytes(name)))
+            leader.finish(.write(Append(key: bytes("order"), value: bytes(name))))
         }
         #expect(leader.answered == ["plain", "one", "two"])
         #expect(leader.ask(.query(.get(key: bytes("order")))) == .value(bytes("onetwo")))
@@ -231,7 +233,7 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.provokeConflict()
         leader.find("k")
-        leader.send("both", .setMany(pairs: ["k", "b"].map { Mutation.Pair(key: bytes($0), value: [9]) }))
+        leader.send("both", .write(SetStrings(pairs: ["k", "b"].map { SetStrings.Pair(key: bytes($0), value: [9]) })))
         leader.shard.run(for: .milliseconds(2_600))
         #expect(leader.find("b") == nil)
     }
@@ -260,9 +262,9 @@ private final class Leader: ProcedurePort {
         leader.sendScript("script", key: "stream")
         let time = try #require(leader.current?.time)
         leader.find("stream")
-        leader.send("later", .expire(key: bytes("other"), .milliseconds(1), condition: .always))
-        leader.finish(.collection(CollectionCommand(.streamAdd, [bytes("stream")], items: [[1], [2]])))
-        #expect(leader.ask(.query(.collection(CollectionCommand(.streamLast, [bytes("stream")])))) == .integers([Int64(time), 0]))
+        leader.send("later", .write(Expire(key: bytes("other"), .milliseconds(1), condition: .always)))
+        leader.finish(.request("XADD stream * a b"))
+        #expect(leader.ask(.query(.read(StreamLastIDs(keys: [bytes("stream")])))) == .integers([Int64(time), 0]))
     }
 
     @Test func aScriptThatOutlivesItsReplicaGetsNoRows() throws {
@@ -284,10 +286,11 @@ private final class Leader: ProcedurePort {
         var version: Int64?
         if case .integers(let versions)? = leader.ask(.query(.modifiedSlots(keys: [bytes("k")]))) { version = versions[0] }
         let watched = WatchedKey(key: bytes("k"), modifiedSlot: UInt64(try #require(version)))
-        let exec = Command.mutation(.transaction(Transaction(conditions: [watched], commands: [.mutation(.delete(keys: [[1]]))])))
+        let exec = Command.mutation(
+            .transaction(Transaction(conditions: [watched], commands: [.mutation(.write(DeleteKeys(keys: [[1]])))])))
         #expect(leader.ask(exec) == .transaction([.integer(0)]))
         leader.send("set", set("k", "5"))
-        leader.send("delete", .delete(keys: [bytes("k")]))
+        leader.send("delete", .write(DeleteKeys(keys: [bytes("k")])))
         #expect((leader.ask(exec) == .transaction(nil)) == isSeen)
     }
 }

@@ -1,4 +1,6 @@
-import KeyValue
+import Commands
+import Rows
+import ShardState
 
 /// A shard as of the end of its log, with one client.
 struct ShardTable {

@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Testing
 
 /// Commands and answers that are too large for a message.
@@ -20,7 +22,7 @@ import Testing
     private func bytes(_ count: Int, _ byte: UInt8 = 7) -> [UInt8] { Array(repeating: byte, count: count) }
 
     private func set(_ key: [UInt8], _ value: [UInt8]) -> Mutation {
-        .set(key: key, value: value, condition: .always, returnsPrevious: false)
+        .write(SetString(key: key, value: value))
     }
 
     private func read(_ query: Query, from shard: LoneShard) -> ServiceReply? {
@@ -39,10 +41,10 @@ import Testing
 
     @Test func aWriteThatNoMessageCouldCarryIsRefusedAndTheShardGoesOn() throws {
         let shard = try makeShard()
-        let entry = CollectionCommand(.streamAdd, [key], numbers: Array(repeating: 0, count: 9), items: [[1], [2]])
+        let entry = Mutation.request("XADD ? * a b", [key])
         let library = FunctionLibrary(name: key, source: bytes(1000), functions: [])
         let mutations: [Mutation] = [
-            .transaction(Transaction(conditions: [], commands: Array(repeating: .mutation(.collection(entry)), count: 12))),
+            .transaction(Transaction(conditions: [], commands: Array(repeating: .mutation(entry), count: 14))),
             .changeLibraries(.load([library], .append)), .procedure(Procedure(requests: [[bytes(1000)]], keys: [key])),
         ]
         for mutation in mutations {
@@ -52,7 +54,7 @@ import Testing
             }
             #expect(text.hasSuffix("bytes is over the limit of 1000: nothing happened, split it"))
         }
-        #expect(shard.ask(.increment(key: key, by: 1)) == .outcome(.integer(1)))
+        #expect(shard.ask(.write(Increment(key: key, by: 1))) == .outcome(.integer(1)))
     }
 
     @Test func theLimitIsOnTheEncodedBytes() throws {
@@ -80,24 +82,28 @@ import Testing
         #expect(read(.get(key: key), from: shard) == .outcome(.value(nil)))
     }
 
-    @Test(arguments: [CollectionCommand.Operation.listPop, .setPop, .sortedPop, .hashTake])
-    func aPopWhoseAnswerCannotComeBackTakesNothing(operation: CollectionCommand.Operation) throws {
+    @Test(arguments: [Collection.Kind.list, .set, .sortedSet, .hash])
+    func aPopWhoseAnswerCannotComeBackTakesNothing(kind: Collection.Kind) throws {
         let shard = try makeShard()
         let members = (1...3).map { bytes(200, $0) }
         let names: [[UInt8]] = [[1], [2], [3]]
-        let (fill, kind): (CollectionCommand, Collection.Kind) =
-            switch operation {
-            case .listPop: (CollectionCommand(.listPush, [key], items: members), .list)
-            case .setPop: (CollectionCommand(.setAdd, [key], items: members), .set)
-            case .sortedPop: (CollectionCommand(.sortedAdd, [key], items: members), .sortedSet)
-            default: (CollectionCommand(.hashSet, [key], items: zip(names, members).flatMap { [$0, $1] }), .hash)
+        let (fill, count): (Mutation, Query) =
+            switch kind {
+            case .list: (.request("LPUSH jobs ?", members), .request("LLEN jobs"))
+            case .set: (.request("SADD jobs ?", members), .request("SCARD jobs"))
+            case .sortedSet: (.request("ZADD jobs ?", members.flatMap { [Array("0".utf8), $0] }), .request("ZCARD jobs"))
+            default: (.request("HSET jobs ?", zip(names, members).flatMap { [$0, $1] }), .request("HLEN jobs"))
             }
         func pop(_ count: Int) -> Mutation {
-            .collection(CollectionCommand(operation, [key], numbers: [0, Int64(count)], items: Array(names.prefix(count))))
+            switch kind {
+            case .list: .request("LPOP jobs \(count)")
+            case .set: .request("SPOP jobs \(count)")
+            case .sortedSet: .request("ZPOPMIN jobs \(count)")
+            default: .request("HGETDEL jobs FIELDS \(count) ?", Array(names.prefix(count)))
+            }
         }
-        let count = Query.collection(CollectionCommand(.count, [key], numbers: [Int64(kind.rawValue)]))
         let refusal = Outcome.failed(.answersTooLarge)
-        _ = shard.ask(.collection(fill))
+        _ = shard.ask(fill)
         _ = propose(.openSession(timeToLive: .max), sequence: 1, to: shard)
         #expect(propose(pop(3), sequence: 2, to: shard) == .outcome(session: remoteSession, sequence: 2, refusal))
         let transaction = Transaction(conditions: [], commands: [.mutation(pop(3))])
@@ -105,7 +111,7 @@ import Testing
         #expect(read(count, from: shard) == .outcome(.integer(3)))
         _ = propose(pop(2), sequence: 4, to: shard)
         #expect(read(count, from: shard) == .outcome(.integer(1)))
-        _ = shard.ask(.collection(fill))
+        _ = shard.ask(fill)
         _ = shard.ask(pop(3))
         #expect(read(count, from: shard) == .outcome(.integer(kind == .list ? 1 : 0)), "the node's own table answers, and no message")
     }
@@ -114,7 +120,7 @@ import Testing
         let long = try #require(Database(15)).stored(bytes(SessionCommand.keyBytesMax))
         let shard = try LoneShard()
         #expect(shard.ask(set(long, [1])) == .outcome(.set(isApplied: true, previous: nil)))
-        #expect(shard.ask(.getAndDelete(key: long)) == .outcome(.value([1])))
+        #expect(shard.ask(.write(GetAndDelete(key: long))) == .outcome(.value([1])))
     }
 
     @Test func besideAnOlderReplicaSuchAKeyIsRefused() throws {

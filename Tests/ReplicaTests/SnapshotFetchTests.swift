@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Testing
 
 /// Tests what the receiver of a snapshot requests, depending on the messages of peers and the progress of its disk.

@@ -1,12 +1,13 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Testing
 
 @Suite("A shard and its disk")
 struct StorageLifeTests {
     private func set(_ key: String) -> Mutation {
-        .set(key: [UInt8](key.utf8), value: [1], condition: .always, returnsPrevious: false)
+        .write(SetString(key: [UInt8](key.utf8), value: [1]))
     }
 
     @Test func aFullDiskTakesDeletesOnly() throws {
@@ -16,8 +17,10 @@ struct StorageLifeTests {
         shard.tell(.roomChanged(hasRoom: false))
         #expect(!shard.server.report.hasRoom)
         guard case .failed(.diskFull) = shard.ask(set("b")) else { return #expect(Bool(false), "a write was let in without room") }
-        guard case .failed(.diskFull) = shard.ask(.increment(key: [1], by: 1)) else { return #expect(Bool(false), "as was this one") }
-        #expect(shard.ask(.delete(keys: [[UInt8]("a".utf8)])) == .outcome(.integer(1)))
+        guard case .failed(.diskFull) = shard.ask(.write(Increment(key: [1], by: 1))) else {
+            return #expect(Bool(false), "as was this one")
+        }
+        #expect(shard.ask(.write(DeleteKeys(keys: [[UInt8]("a".utf8)]))) == .outcome(.integer(1)))
         shard.tell(.roomChanged(hasRoom: true))
         #expect(shard.ask(set("b")) == .outcome(.set(isApplied: true, previous: nil)), "it recovers by itself")
     }

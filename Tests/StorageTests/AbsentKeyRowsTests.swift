@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Storage
 import Testing
 
@@ -26,7 +27,7 @@ import Testing
         let version: Int64 = 1 << 62 | 2
         #expect(try run([opening, entry(2, .watchAbsent(keys: [bytes("kept"), bytes("written")]))]) == .integers([version, version]))
         #expect(try run([]) == .integers([version, version]))
-        #expect(try run([set(3, "written", "1"), entry(4, .delete(keys: [bytes("written")]))]) == .integers([version, 0]))
+        #expect(try run([set(3, "written", "1"), entry(4, .write(DeleteKeys(keys: [bytes("written")])))]) == .integers([version, 0]))
         #expect(try run([]) == .integers([version, 0]))
         #expect(try shell(replicas.tablePath(), "SELECT count(*) FROM absent_keys") == "1")
     }
@@ -38,7 +39,7 @@ import Testing
     }
 
     @Test func theLogsViewShowsTheWritesBehindAScriptsPremises() throws {
-        let write = Mutation.set(key: bytes("a"), value: bytes("1"), condition: .always, returnsPrevious: false)
+        let write = Mutation.write(SetString(key: bytes("a"), value: bytes("1")))
         let effects = Transaction(conditions: [], commands: [.mutation(write)], reply: []).resting(on: Premises(time: 1))
         _ = try run([opening, entry(2, .watchAbsent(keys: [bytes("kept")])), entry(3, .transaction(effects))])
         #expect(try shell(replicas.ledgerPath, "SELECT slot, operation, key, value FROM log_writes") == "3|set|a|1")

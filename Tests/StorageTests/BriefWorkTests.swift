@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Storage
 import Synchronization
 import Testing

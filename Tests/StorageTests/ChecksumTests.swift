@@ -1,7 +1,9 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Storage
 import Testing
 

@@ -1,4 +1,6 @@
-import KeyValue
+import Commands
+import Rows
+import ShardState
 import Storage
 import Testing
 

@@ -1,7 +1,8 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
 import Replica
+import ShardState
 import Storage
 import Testing
 

@@ -1,6 +1,8 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
+import Rows
+import ShardState
 import Storage
 import Testing
 
@@ -26,9 +28,10 @@ import Testing
 
     @Test func everyWriteIsShown() throws {
         let (a, b, c) = (bytes("a"), bytes("b"), bytes("c"))
-        let pairs = [Mutation.Pair(key: a, value: bytes("1")), Mutation.Pair(key: b, value: []), Mutation.Pair(key: c, value: bytes("3"))]
-        let field = try #require(BitField(offset: 3, width: 5, isSigned: true))
-        let bits = [BitFieldOperation(field, .get), BitFieldOperation(field, .add(-1, .saturate))]
+        let pairs = [
+            SetStrings.Pair(key: a, value: bytes("1")), SetStrings.Pair(key: b, value: []), SetStrings.Pair(key: c, value: bytes("3")),
+        ]
+        func bits(_ key: String) -> Mutation { .request("BITFIELD \(key) GET i5 3 OVERFLOW SAT INCRBY i5 3 -1") }
         let long = [UInt8](repeating: UInt8(ascii: "x"), count: 300)
         let transaction = Transaction(
             conditions: [WatchedKey(key: a, modifiedSlot: 7)],
@@ -36,30 +39,33 @@ import Testing
                 ExpectedRow(key: b, content: nil, expiresAt: nil), ExpectedRow(key: c, content: .string(long), expiresAt: 70),
             ],
             commands: [
-                .query(.get(key: long)), command(.setMany(pairs: pairs)), command(.changeBits(key: b, operations: bits)),
-                command(.setForTime(key: a, value: long, condition: .ifEqual(long), returnsPrevious: true, .until(1_700_000_000_000))),
-                command(.deleteAll),
-                command(.expire(key: c, .milliseconds(1_000), condition: .ifLater)), command(.increment(key: a, by: -3)),
+                .query(.get(key: long)), command(.write(SetStrings(pairs: pairs))), command(bits("b")),
+                command(
+                    .write(
+                        SetString(
+                            key: a, value: long, condition: .ifEqual(long), returnsPrevious: true, timeToLive: .until(1_700_000_000_000)))),
+                command(.write(Flush())),
+                command(.write(Expire(key: c, .milliseconds(1_000), condition: .ifLater))), command(.write(Increment(key: a, by: -3))),
             ],
             reply: bytes("answer"))
         let mutations: [Mutation] = [
             .openSession(timeToLive: 1), .keepSession, .compareTables(slot: 1, hash: 2), .compareRows(slot: 1, hash: 2),
-            .set(key: a, value: bytes("1"), condition: .always, returnsPrevious: false),
-            .set(key: a, value: bytes("2"), condition: .ifEqual(bytes("1")), returnsPrevious: false),
-            .setForTime(key: a, value: bytes("3"), condition: .ifPresent, returnsPrevious: false, .milliseconds(5_000)),
-            .setForTime(key: a, value: bytes("4"), condition: .always, returnsPrevious: false, .unchanged),
-            .setMany(pairs: pairs), .setManyIfAbsent(pairs: Array(pairs.prefix(1))),
-            .delete(keys: [a, b]), .removeExpired(keys: []), .removeExpired(keys: [c]), .getAndDelete(key: a),
-            .deleteIfEqual(key: a, expected: bytes("1")), .append(key: a, value: bytes("+")), .increment(key: a, by: .min),
-            .incrementDecimal(key: a, by: bytes("0.5")), .setRange(key: a, offset: 3, value: bytes("xyz")),
-            .changeBits(key: a, operations: bits), .combineBits(.xor, destination: a, sources: [b, c]),
-            .copy(key: a, destination: b, replaces: true), .rename(key: a, destination: b, replaces: false),
-            .expire(key: a, .unlimited, condition: .always), .getAndExpire(key: a, .until(2_000)), .deleteAll,
+            .write(SetString(key: a, value: bytes("1"))),
+            .write(SetString(key: a, value: bytes("2"), condition: .ifEqual(bytes("1")))),
+            .write(SetString(key: a, value: bytes("3"), condition: .ifPresent, timeToLive: .milliseconds(5_000))),
+            .write(SetString(key: a, value: bytes("4"), timeToLive: .unchanged)),
+            .write(SetStrings(pairs: pairs)), .write(SetStrings(pairs: Array(pairs.prefix(1)), onlyIfAbsent: true)),
+            .write(DeleteKeys(keys: [a, b])), .removeExpired(keys: []), .removeExpired(keys: [c]), .write(GetAndDelete(key: a)),
+            .write(DeleteIfEqual(key: a, expected: bytes("1"))), .write(Append(key: a, value: bytes("+"))),
+            .write(Increment(key: a, by: .min)),
+            .request("INCRBYFLOAT a 0.5"), .request("SETRANGE a 3 xyz"),
+            bits("a"), .request("BITOP XOR a b c"),
+            .write(CopyKey(key: a, destination: b, replaces: true)), .write(RenameKey(key: a, destination: b, replaces: false)),
+            .write(Expire(key: a, .unlimited, condition: .always)), .request("GETEX a PXAT 2000"), .write(Flush()),
             .changeLibraries(.delete(name: bytes("mylib"))),
             .changeLibraries(.load([FunctionLibrary(name: bytes("mylib"), source: long, functions: [])], .replace)),
             .transaction(transaction),
-            .collection(CollectionCommand(.hashSet, [a], numbers: [0], items: [b, bytes("1")])),
-            .collection(CollectionCommand(.setCombineInto, [a, b, c], numbers: [2])),
+            .request("HSET a b 1"), .request("SDIFFSTORE a b c"),
         ]
         let all = try rows(
             mutations, "SELECT slot, operation, key, substr(value, 1, 5), length(value), expires_at FROM log_writes ORDER BY slot")
@@ -122,9 +128,9 @@ import Testing
         let mutations = lengths.flatMap { length -> [Mutation] in
             let value = [UInt8](repeating: UInt8(ascii: "v"), count: length)
             return [
-                .set(key: [], value: value, condition: .always, returnsPrevious: false),
-                .setForTime(key: bytes("k"), value: value, condition: .always, returnsPrevious: false, .milliseconds(1)),
-                .setForTime(key: bytes("k"), value: value, condition: .always, returnsPrevious: false, .unlimited),
+                .write(SetString(key: [], value: value)),
+                .write(SetString(key: bytes("k"), value: value, timeToLive: .milliseconds(1))),
+                .write(SetString(key: bytes("k"), value: value, timeToLive: .unlimited)),
             ]
         }
         let wanted = lengths.flatMap { [$0, $0, $0] }.map(String.init).joined(separator: "\n")

@@ -1,9 +1,10 @@
+import Commands
 import Foundation
-import KeyValue
 import Migrations
 import Paxos
 import Replica
 import SQLite
+import ShardState
 import Storage
 import Testing
 

@@ -1,7 +1,9 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Storage
 import Testing
 
@@ -55,8 +57,8 @@ import Testing
     @Test func theViewsReadLikeText() throws {
         let replica = try replicas.open()
         let entries = [
-            opening, set(2, "greeting", "hello"), entry(3, .increment(key: bytes("größe"), by: 5)),
-            entry(4, .set(key: bytes(String(repeating: "k", count: 300)), value: [], condition: .always, returnsPrevious: false)),
+            opening, set(2, "greeting", "hello"), entry(3, .write(Increment(key: bytes("größe"), by: 5))),
+            entry(4, .write(SetString(key: bytes(String(repeating: "k", count: 300)), value: []))),
             SlottedEntry(slot: Slot(5), entry: Entry(ballot: ballot(2, 3), stamp: .zero, content: .noOperation)),
         ]
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(2, 3), entries: entries, chosenUpTo: Slot(4)))
@@ -83,20 +85,12 @@ import Testing
 
     @Test func elementsReadLikeText() throws {
         let replica = try replicas.open()
-        func change(
-            _ operation: CollectionCommand.Operation, _ key: String, _ numbers: [Int64] = [], _ items: String...,
-            in database: Database = .first
-        ) -> Mutation {
-            .collection(CollectionCommand(operation, [database.stored(bytes(key))], numbers: numbers, items: items.map(bytes)))
-        }
         let second = try #require(Database(2))
-        let scores = [-1.5, 20, 3].map { Score($0).operand }
-        let changes = [
-            change(.hashSet, "h", [], "name", "Ada", "größe", "170"), change(.setAdd, "s", [], "x"),
-            change(.sortedAdd, "z", [0] + scores, "low", "high", "middle"), change(.listPush, "l", [1, 0], "a", "b", in: second),
-            change(.listPush, "l", [0, 0], "first", in: second), change(.streamAdd, "x", [0, 2, 1_526_919_030_474, 55], "user", "7"),
-            change(.setAdd, "gone", [], "x"), .delete(keys: [bytes("gone")]),
-            .rename(key: bytes("s"), destination: bytes("t"), replaces: true),
+        let changes: [Mutation] = [
+            .request("HSET h name Ada größe 170"), .request("SADD s x"), .request("ZADD z -1.5 low 20 high 3 middle"),
+            .request("RPUSH l a b", in: second), .request("LPUSH l first", in: second), .request("XADD x 1526919030474-55 user 7"),
+            .request("SADD gone x"), .write(DeleteKeys(keys: [bytes("gone")])),
+            .write(RenameKey(key: bytes("s"), destination: bytes("t"), replaces: true)),
         ]
         let entries = [opening] + changes.enumerated().map { entry(UInt64($0.offset) + 2, $0.element) }
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(1), entries: entries, chosenUpTo: Slot(UInt64(entries.count))))

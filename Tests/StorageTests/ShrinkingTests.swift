@@ -1,7 +1,8 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
 import Replica
+import ShardState
 import Storage
 import Testing
 
@@ -30,7 +31,7 @@ import Testing
     /// Deletes all keys except every hundredth.
     private func deleteMost(_ replicas: Replicas, _ replica: OpenReplica) {
         let keys = (2...Self.rowCount).filter { !$0.isMultiple(of: 100) }.map { bytes("key\($0)") }
-        let last = entry(Self.rowCount + 1, .delete(keys: keys), answeredBelow: Self.rowCount + 1)
+        let last = entry(Self.rowCount + 1, .write(DeleteKeys(keys: keys)), answeredBelow: Self.rowCount + 1)
         replica.ledger.commit(LedgerWrite(number: 2, entries: [last], chosenUpTo: last.slot))
         replica.table.apply([last])
         for _ in 1...20 { replicas.executor.runDelayed() }

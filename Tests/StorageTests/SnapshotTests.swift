@@ -1,9 +1,11 @@
-import Hashing
+import Commands
 import Foundation
-import KeyValue
+import Hashing
 import Paxos
 import Replica
+import Rows
 import SQLite
+import ShardState
 import Storage
 import Testing
 
@@ -57,7 +59,7 @@ import Testing
         let recorder = Recorder()
         let replica = try filled(source, through: 50, recorder, value: String(repeating: "v", count: 8000))
         replica.snapshots.offer(atLeast: Slot(50), isFresh: true)
-        let deletion = entry(51, .delete(keys: (2...40).map { bytes("key\($0)") }), answeredBelow: 51)
+        let deletion = entry(51, .write(DeleteKeys(keys: (2...40).map { bytes("key\($0)") })), answeredBelow: 51)
         replica.ledger.commit(LedgerWrite(number: 2, entries: [deletion], chosenUpTo: Slot(51)))
         replica.table.apply([deletion])
         replica.snapshots.offer(atLeast: Slot(51), isFresh: true)

@@ -1,7 +1,8 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
 import Replica
+import ShardState
 import Storage
 import Synchronization
 import Testing
@@ -200,7 +201,7 @@ func entry(_ slot: UInt64, _ mutation: Mutation, round: UInt64 = 1, answeredBelo
 let opening = entry(1, .openSession(timeToLive: 1_000_000))
 
 func set(_ slot: UInt64, _ key: String, _ value: String, round: UInt64 = 1) -> SlottedEntry {
-    entry(slot, .set(key: bytes(key), value: bytes(value), condition: .always, returnsPrevious: false), round: round, answeredBelow: slot)
+    entry(slot, .write(SetString(key: bytes(key), value: bytes(value))), round: round, answeredBelow: slot)
 }
 
 /// The entry that opens the session at slot 1, followed by sets of `key2`, `key3`, …

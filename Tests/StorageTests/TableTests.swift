@@ -1,9 +1,11 @@
+import Commands
 import Foundation
-import KeyValue
 import Paxos
 import Randomness
 import Replica
+import Rows
 import SQLite
+import ShardState
 import Storage
 import Testing
 
@@ -133,7 +135,7 @@ import Testing
         replica.table.apply([opening])
         for slot in UInt64(2)...21 { replica.table.apply([set(slot, "key\(slot)", String(repeating: "v", count: 6_000))]) }
         for slot in UInt64(22)...41 {
-            replica.table.apply([entry(slot, .append(key: bytes("key\(slot - 20)"), value: bytes("x")), answeredBelow: slot)])
+            replica.table.apply([entry(slot, .write(Append(key: bytes("key\(slot - 20)"), value: bytes("x"))), answeredBelow: slot)])
         }
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "41")
         #expect(try shell(replicas.tablePath(), "SELECT count(*) FROM key_values WHERE length(value) = 6001") == "20")
@@ -145,7 +147,7 @@ import Testing
         let replica = try replicas.open(recorder)
         replica.table.apply(log(through: 6))
         replicas.executor.runDelayed()
-        let delete = { (slot: UInt64, key: String) in entry(slot, .delete(keys: [bytes(key)]), answeredBelow: slot) }
+        let delete = { (slot: UInt64, key: String) in entry(slot, .write(DeleteKeys(keys: [bytes(key)])), answeredBelow: slot) }
         replica.table.apply([delete(7, "key3"), set(8, "key3", "again"), delete(9, "key4"), set(10, "key10", "new"), set(11, "key2", "x")])
         let all = Outcome.page(next: 0, keys: ["key2", "key5", "key6", "key3", "key10"].map(bytes))
         #expect(answer(.scan(after: 0, count: 100, pattern: nil), replica, recorder) == all)
@@ -253,14 +255,11 @@ import Testing
         let recorder = Recorder()
         let replica = try directories.open(recorder)
         for slot in 1...UInt64(1500) {
-            let members = (0..<3).map { _ in bytes("m\(random.number(below: 1000))") }
-            let scores = members.map { _ in Score(Double(random.number(below: 200))).operand }
-            let (side, isTaking) = (Int64(random.number(below: 2)), random.number(below: 100) < (slot / 300 % 2 == 0 ? 20 : 80))
-            let command =
-                isTaking
-                ? CollectionCommand(.sortedPop, [bytes("queue")], numbers: [side, 2])
-                : CollectionCommand(.sortedAdd, [bytes("queue")], numbers: [0] + scores, items: members)
-            let slotted = slot == 1 ? opening : entry(slot, .collection(command))
+            let members = (0..<3).map { _ in "m\(random.number(below: 1000))" }
+            let scored = members.map { "\(random.number(below: 200)) \($0)" }.joined(separator: " ")
+            let (side, isTaking) = (random.number(below: 2), random.number(below: 100) < (slot / 300 % 2 == 0 ? 20 : 80))
+            let line = isTaking ? "\(["ZPOPMIN", "ZPOPMAX"][side]) queue 2" : "ZADD queue \(scored)"
+            let slotted = slot == 1 ? opening : entry(slot, .request(line))
             guard case .command(let bytes) = slotted.entry.content else { throw CodingError.truncated }
             let outcome = try reference.apply(bytes: bytes, slot: slot, stamp: slotted.entry.stamp.rawValue)
             replica.table.apply([slotted])
@@ -280,19 +279,19 @@ import Testing
         func changes(_ changes: (String, [KeyEvent])...) -> KeyChanges {
             KeyChanges(changes.map { KeyChange(key: bytes($0.0), events: $0.1) })
         }
-        let set = Mutation.set(key: bytes("a"), value: bytes("1"), condition: .always, returnsPrevious: false)
+        let set = Mutation.write(SetString(key: bytes("a"), value: bytes("1")))
         replica.table.apply([opening])
         #expect(apply(2, set) == nil)
         replica.table.reportChanges(true)
-        #expect(apply(3, .increment(key: bytes("a"), by: 1)) == changes(("a", [.incrby])))
-        #expect(apply(4, .delete(keys: [bytes("b")])) == nil, "nothing has changed")
+        #expect(apply(3, .write(Increment(key: bytes("a"), by: 1))) == changes(("a", [.string("incrby")])))
+        #expect(apply(4, .write(DeleteKeys(keys: [bytes("b")]))) == nil, "nothing has changed")
         #expect(
-            apply(5, .rename(key: bytes("a"), destination: bytes("b"), replaces: true))
-                == changes(("a", [.renameFrom]), ("b", [.new, .renameTo]))
+            apply(5, .write(RenameKey(key: bytes("a"), destination: bytes("b"), replaces: true)))
+                == changes(("a", [.generic("rename_from")]), ("b", [.new, .generic("rename_to")]))
         )
-        let expiring = Mutation.setForTime(key: bytes("c"), value: [], condition: .always, returnsPrevious: false, .until(600))
-        let both = Transaction(conditions: [], commands: [.mutation(expiring), .mutation(.delete(keys: [bytes("b")]))])
-        #expect(apply(6, .transaction(both)) == changes(("c", [.new, .set, .expire]), ("b", [.del])))
+        let expiring = Mutation.write(SetString(key: bytes("c"), value: [], timeToLive: .until(600)))
+        let both = Transaction(conditions: [], commands: [.mutation(expiring), .mutation(.write(DeleteKeys(keys: [bytes("b")])))])
+        #expect(apply(6, .transaction(both)) == changes(("c", [.new, .string("set"), .generic("expire")]), ("b", [.del])))
         replica.table.reportChanges(false)
         #expect(apply(7, set) == nil)
         replica.close()
@@ -307,7 +306,7 @@ import Testing
         func expiring(_ slot: UInt64, _ key: String, after span: Int64) -> SlottedEntry {
             entry(
                 slot,
-                .setForTime(key: bytes(key), value: [], condition: .always, returnsPrevious: false, .milliseconds(span)),
+                .write(SetString(key: bytes(key), value: [], timeToLive: .milliseconds(span))),
                 answeredBelow: slot)
         }
         // Slot s is at 10 s ms. So the keys expire at 100, 110, …
@@ -328,7 +327,7 @@ import Testing
         replica.table.apply([entry(701, .removeExpired(keys: found)), expiring(702, "soon", after: 1)])
         #expect(answer(.count, replica, recorder) == .integer(109))
         #expect(allExpired(at: 7021).last == bytes("soon"))
-        replica.table.apply([entry(703, .deleteAll), expiring(704, "last", after: 100)])
+        replica.table.apply([entry(703, .write(Flush())), expiring(704, "last", after: 100)])
         replica.table.findExpired(at: 7100, fromStart: false)
         #expect(recorder.seen.expiries.last == TableExpiry(time: 7040, next: 7140, expired: []))
         replica.table.apply([expiring(705, "sooner", after: 10)])
@@ -344,7 +343,7 @@ import Testing
     @Test func aNewLeaderFindsAllExpiredKeys() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        let short = Mutation.setForTime(key: bytes("k"), value: [], condition: .always, returnsPrevious: false, .milliseconds(10))
+        let short = Mutation.write(SetString(key: bytes("k"), value: [], timeToLive: .milliseconds(10)))
         replica.table.apply([opening, entry(2, short)] + (3...10).map { set($0, "other", "value") })
         for isNew in [true, false, true] { replica.table.findExpired(at: 100, fromStart: isNew) }
         #expect(recorder.seen.expiries.suffix(3).map(\.expired) == [[bytes("k")], [], [bytes("k")]])
@@ -374,11 +373,10 @@ import Testing
         replicas.limits.cachedBytesMax = 0
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        let fields = ["a", "1", "b", "2"].map(bytes)
-        replica.table.apply([opening, entry(2, .collection(CollectionCommand(.hashSet, [bytes("h")], numbers: [0], items: fields)))])
-        replica.table.apply([entry(3, .collection(CollectionCommand(.hashExpire, [bytes("h")], numbers: [2, 10, 0], items: [bytes("a")])))])
+        replica.table.apply([opening, entry(2, .request("HSET h a 1 b 2"))])
+        replica.table.apply([entry(3, .request("HPEXPIRE h 10 FIELDS 1 a"))])
         for slot: UInt64 in 4...6 { replica.table.apply([set(slot, "other", "value")]) }
-        replica.table.read([.length(key: bytes("h"))], at: ReadTime(time: 500))
+        replica.table.read([.request("STRLEN h")], at: ReadTime(time: 500))
         #expect(recorder.seen.answers.last == .failed(.wrongKind))
     }
 
@@ -386,8 +384,9 @@ import Testing
     @Test func aLeaderDoesNotAnswerBeforeTheLogSaysThatAKeyHasExpired() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        let expiring = Mutation.setForTime(
-            key: bytes("a"), value: bytes("1"), condition: .always, returnsPrevious: false, .milliseconds(50))
+        let expiring = Mutation.write(
+            SetString(
+                key: bytes("a"), value: bytes("1"), timeToLive: .milliseconds(50)))
         replica.table.apply([opening, entry(2, expiring), set(3, "b", "value")])
         let queries = [Query.get(key: bytes("a")), .get(key: bytes("b"))]
         replica.table.read(queries, at: ReadTime(time: 69, followsLog: true))
@@ -406,23 +405,22 @@ import Testing
     private static func questions(_ keys: [[UInt8]]) -> [Query] {
         keys.flatMap { key in
             [
-                CollectionCommand(.hashAll, [key], numbers: [1, 1]), CollectionCommand(.setAll, [key]),
-                CollectionCommand(.sortedRange, [key], numbers: SortedSetRange(.ranks(0, -1)).numbers),
-                CollectionCommand(.sortedRange, [key], numbers: SortedSetRange(.ranks(3, 70), isReversed: true).numbers),
-                CollectionCommand(.sortedRank, [key], items: [bytes("m7")]), CollectionCommand(.listRange, [key], numbers: [0, -1]),
-                CollectionCommand(.listGet, [key], numbers: [5]),
-                CollectionCommand(.streamRange, [key], numbers: StreamID.zero.numbers + StreamID.last.numbers + [1, -1]),
-            ].map { .collection($0) }
+                "HGETALL ?", "SMEMBERS ?", "ZRANGE ? 0 -1 WITHSCORES", "ZRANGE ? 3 70 REV WITHSCORES", "ZRANK ? m7 WITHSCORE",
+                "LRANGE ? 0 -1",
+                "LINDEX ? 5", "XREVRANGE ? + -", "STRLEN ?",
+            ].map { Query.request($0, [Database.name(of: key)], in: Database(of: key)) }
         }
     }
 
     private func compare(_ replica: OpenReplica, _ recorder: Recorder, _ reference: ReferenceTable, _ place: Comment) throws {
         let keys = (0..<RandomCommands.keys).flatMap { [bytes("key\($0)"), RandomCommands.database.stored(bytes("key\($0)"))] }
-        for query in [
-            .count, .scan(after: 0, count: 1000, pattern: nil), .scan(after: 7, count: 3, pattern: bytes("key1*")), .getMany(keys: keys),
-            .randomKey(seed: 5), .exists(keys: keys), .databaseSizes, .randomKey(seed: 5, in: RandomCommands.database),
-            .scan(after: 0, count: 100, pattern: nil, in: RandomCommands.database),
-        ] + keys.map({ Query.length(key: $0) }) + [.rows(keys: keys)] + Self.questions(keys) {
+        let queries: [Query] = [
+            .count, .scan(after: 0, count: 1000, pattern: nil), .scan(after: 7, count: 3, pattern: bytes("key1*")),
+            .read(GetStrings(keys: keys)),
+            .randomKey(seed: 5), .read(CountExisting(keys: keys)), .databaseSizes, .randomKey(seed: 5, in: RandomCommands.database),
+            .scan(after: 0, count: 100, pattern: nil, in: RandomCommands.database), .rows(keys: keys),
+        ]
+        for query in queries + Self.questions(keys) {
             #expect(answer(query, replica, recorder) == (try reference.answer(query)), place)
         }
     }

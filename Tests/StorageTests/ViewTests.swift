@@ -1,14 +1,12 @@
-import KeyValue
+import Commands
 import Paxos
+import Rows
+import ShardState
 import Storage
 import Testing
 
 @Suite struct ViewTests {
     private let replicas = Replicas()
-
-    private func change(_ operation: CollectionCommand.Operation, _ key: String, _ numbers: [Int64], _ items: String...) -> Mutation {
-        .collection(CollectionCommand(operation, [bytes(key)], numbers: numbers, items: items.map(bytes)))
-    }
 
     private func withTable(of changes: [Mutation], _ body: (String) throws -> Void) throws {
         let replica = try replicas.open()
@@ -29,19 +27,19 @@ import Testing
             }
             return true
         }
-        let operations = CollectionCommand.Operation.allCases.filter { !$0.isQuery }
-        let wanted = kinds.map { Int($0) } + operations.map { 256 + Int($0.rawValue) }
+        let operations = (UInt8.min ... .max).filter { Catalog.write($0, isCollection: true) != nil }
+        let wanted = kinds.map { Int($0) } + operations.map { 256 + Int($0) }
         let named = try shell(replicas.ledgerPath, "SELECT number FROM operations").split(separator: "\n").compactMap { Int($0) }
         #expect(Set(wanted).symmetricDifference(named).sorted() == [])
     }
 
     @Test func fieldsThatExpireAreShownUntilThen() throws {
-        func expiry(_ key: String, _ field: String, _ time: Int64) -> Mutation { change(.hashExpire, key, [3, time, 0], field) }
+        func expiry(_ key: String, _ field: String, _ time: Int64) -> Mutation { .request("HPEXPIREAT \(key) \(time) FIELDS 1 \(field)") }
         let changes: [Mutation] = [
-            change(.hashSet, "h", [0], "a", "1", "b", "2", "c", "3"), expiry("h", "a", 1000), expiry("h", "b", 2000),
-            change(.hashSet, "k", [0], "a", "1", "b", "2"), expiry("k", "a", 1000),
-            .expire(key: bytes("k"), .until(3000), condition: .always),
-            change(.hashSet, "l", [0], "a", "1"), expiry("l", "a", 1000),
+            .request("HSET h a 1 b 2 c 3"), expiry("h", "a", 1000), expiry("h", "b", 2000),
+            .request("HSET k a 1 b 2"), expiry("k", "a", 1000),
+            .write(Expire(key: bytes("k"), .until(3000), condition: .always)),
+            .request("HSET l a 1"), expiry("l", "a", 1000),
         ]
         try withTable(of: changes) { (path: String) throws in
             func views(at time: Int) throws -> String {
@@ -63,7 +61,7 @@ import Testing
         let second = try #require(Database(1))
         let other = second.stored(bytes("a"))
         let changes = [other, Database.first.stored(other)].map { key -> Mutation in
-            .set(key: key, value: [], condition: .always, returnsPrevious: false)
+            .write(SetString(key: key, value: []))
         }
         try withTable(of: changes) { (path: String) throws in
             let rows = try shell(path, "SELECT hex(key), database FROM keys ORDER BY id")
@@ -72,9 +70,9 @@ import Testing
     }
 
     @Test func aStreamShowsItsEntriesWithAnyID() throws {
-        let changes = [
-            change(.streamAdd, "x", [0, 2, -2, -1], "a", "b"), change(.groupCreate, "x", [0, 0, 0, 0], "group"),
-            change(.groupRead, "x", [-1, 0, -1, -1], "group", "ada"),
+        let changes: [Mutation] = [
+            .request("XADD x \(UInt64.max - 1)-\(UInt64.max) a b"), .request("XGROUP CREATE x group 0 ENTRIESREAD 0"),
+            .request("XREADGROUP GROUP group ada STREAMS x >"),
         ]
         try withTable(of: changes) { (path: String) throws in
             let rows = try shell(path, "SELECT id, fields FROM streams")

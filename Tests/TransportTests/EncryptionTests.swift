@@ -1,10 +1,10 @@
 import Encryption
 import Foundation
-import KeyValue
 import NIOCore
 import NIOPosix
 import Paxos
 import Replica
+import ShardState
 import Sharding
 import Testing
 import Transport

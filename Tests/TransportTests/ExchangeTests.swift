@@ -1,8 +1,8 @@
-import KeyValue
 import NIOCore
 import NIOPosix
 import Paxos
 import Replica
+import ShardState
 import Sharding
 import Testing
 import Transport

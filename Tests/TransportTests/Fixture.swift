@@ -1,11 +1,11 @@
 import Dispatch
 import Encryption
 import Glibc
-import KeyValue
 import NIOCore
 import NIOPosix
 import Paxos
 import Replica
+import ShardState
 import Sharding
 import Sockets
 import Synchronization

@@ -1,7 +1,9 @@
-import KeyValue
+import Commands
 import NIOCore
 import Paxos
 import Randomness
+import Rows
+import ShardState
 import Sharding
 import Wire
 
@@ -144,8 +146,10 @@ struct MessageMaker {
             .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable,
             .tableHash(slot: number(), hash: word(), isCopy: coin() && version > WireVersion.first), .rowsHashWanted(slot: number()),
             .rowsHash(slot: number(), hash: word(), isCopy: coin()), .noReplica, .leads, .changesWanted,
-            .changes(number: word(), nil), .changes(number: word(), KeyChanges(isAnew: coin())),
-            .changes(number: word(), KeyChanges([KeyChange(key: bytes(9), events: [.set, .expire]), KeyChange(key: [], events: [])])),
+            .changes(number: word(), nil), .changes(number: word(), KeyChanges(isFlushed: coin())),
+            .changes(
+                number: word(),
+                KeyChanges([KeyChange(key: bytes(9), events: [.string("set"), .generic("expire")]), KeyChange(key: [], events: [])])),
             .snapshotWanted(SnapshotRequest(atLeast: number(), slot: number(), offset: number(), supportedLevel: level().rawValue)),
             .snapshotWanted(SnapshotRequest(atLeast: number(), slot: 0, offset: 0, supportedLevel: level().rawValue, isOfWitness: true)),
             .snapshotChunk(

@@ -1,6 +1,6 @@
-import KeyValue
 import NIOCore
 import Paxos
+import ShardState
 import Sharding
 import Testing
 import Wire

@@ -1,4 +1,6 @@
-import KeyValue
+import Commands
+import Rows
+import ShardState
 
 /// One shard as of the end of its log. The state machine is the real one.
 struct SplitShard: Hashable {

@@ -1,4 +1,5 @@
-import KeyValue
+import Commands
+import ShardState
 
 /// Two shards, the drivers that move keys from one to the other, and what clients know.
 struct SplitState: Hashable {
@@ -62,7 +63,7 @@ struct SplitState: Hashable {
     /// Returns whether the write was acknowledged.
     private mutating func write(_ key: String, _ value: [UInt8]?, isToNew: Bool) throws -> Bool {
         let name = Array(key.utf8)
-        let mutation = value.map { Mutation.setMany(pairs: [.init(key: name, value: $0)]) } ?? .delete(keys: [name])
+        let mutation = value.map { Mutation.write(SetStrings(pairs: [.init(key: name, value: $0)])) } ?? .write(DeleteKeys(keys: [name]))
         if case .failed = try isToNew ? new.apply(mutation) : former.apply(mutation) { return false }
         acknowledged[key] = value
         if !isToNew { for index in drivers.indices { drivers[index].changed(key) } }

@@ -1,8 +1,8 @@
-package import KeyValue
+package import Rows
 
-/// What clients are told of changed keys. Every node applies every command, so each tells its own clients.
+/// Keyspace notifications and invalidations. Every node learns of every change, and notifies its own clients.
 extension Gateway {
-    /// Nil where a shard's table has been replaced: any key may have changed. One gateway is told, for the clients of all loops.
+    /// Nil where a shard's table has been replaced: any key may have changed. One gateway gets the call, for the clients of all loops.
     package func changed(_ changes: KeyChanges?) {
         if !options.keyspaceEvents.isOff {
             for change in changes?.changes ?? [] {
@@ -11,7 +11,7 @@ extension Gateway {
         }
         withClients { clients in
             guard !clients.tracking.modes.isEmpty else { return }
-            if changes?.isAnew ?? true {
+            if changes?.isFlushed ?? true {
                 clients.tracking.forgetKeys()
                 for client in clients.tracking.modes.keys.sorted() { clients.invalidate(nil, for: client) }
             }
@@ -25,7 +25,7 @@ extension Gateway {
         sharedStateChanged()
     }
 
-    /// The client has other rights now. It hears no more of keys that it may not use, so its cache must not keep any.
+    /// The client's ACL rules have changed. It gets no more invalidations for keys that it may not use, so its cache must not keep any.
     func trackedUserChanged(_ client: ClientState) {
         guard let mode = client.tracking else { return }
         withClients { clients in
@@ -34,7 +34,7 @@ extension Gateway {
         }
     }
 
-    /// Remembers that the client reads these keys, if it wants to be told when they change. Call it before the read is sent.
+    /// Remembers that the client reads these keys, if it wants invalidations for them. Call it before the read is sent.
     func reads(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
         guard var mode = client.tracking else { return false }
         let isWanted: Bool =

@@ -1,4 +1,5 @@
-import KeyValue
+import Rows
+import ShardState
 
 /// Which changes of keys are published, as `notify-keyspace-events` says it: `K` and `E` choose the channels, and the other letters the events.
 struct KeyspaceEvents: Hashable {

@@ -1,25 +1,24 @@
-import KeyValue
+import Rows
 
-/// Which clients keep which keys in caches of their own (`CLIENT TRACKING`), and have to be told when these change. Clients are named by their
-/// ids.
+/// The keys that clients cache (`CLIENT TRACKING`), and for which they need invalidations. Clients are named by their ids.
 struct Tracking {
     /// What a client wants.
     struct Mode: Hashable {
         enum Kind: Hashable {
-            /// It is told of the keys that it has read.
+            /// The keys that the client has read are tracked.
             case reads
-            /// Only of those that it has read right after `CLIENT CACHING YES`.
+            /// Only those that it has read right after `CLIENT CACHING YES`.
             case optIn
-            /// Not of those that it has read right after `CLIENT CACHING NO`.
+            /// Not those that it has read right after `CLIENT CACHING NO`.
             case optOut
-            /// Of all keys with one of the prefixes, whether it has read them or not.
+            /// All keys with one of the prefixes, whether it has read them or not.
             case broadcast(prefixes: [[UInt8]])
         }
 
         var kind: Kind
-        /// The client that is told instead.
+        /// The client that gets the invalidations instead.
         var redirect: UInt64?
-        /// What `CLIENT CACHING` has said about the next command.
+        /// Set by `CLIENT CACHING`, for the next command.
         var isNextCached: Bool?
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
@@ -46,7 +45,7 @@ struct Tracking {
         for key in keys { readers[key, default: []].insert(client) }
     }
 
-    /// Keys that have to make room: whoever has them must forget them. A `keysMax` of 0 allows any number, as in Redis.
+    /// The keys to evict from the table. They have to be invalidated. A `keysMax` of 0 allows any number, as in Redis.
     func surplus(over keysMax: Int) -> [[UInt8]] {
         keysMax > 0 && readers.count > keysMax ? Array(readers.keys.prefix(readers.count - keysMax)) : []
     }
@@ -54,7 +53,7 @@ struct Tracking {
     /// Whether a key has changed since the client began to read it. The reply may still have the old value.
     func hasChanged(_ key: [UInt8], since client: UInt64) -> Bool { !(readers[key]?.contains(client) ?? false) }
 
-    /// Returns whom to tell which of these keys have changed. A client hears only of keys that its user may use.
+    /// Returns the invalidations for these keys. A client gets them only for keys that its user may use.
     mutating func changed(_ keys: [[UInt8]]) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {

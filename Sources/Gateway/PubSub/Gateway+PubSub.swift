@@ -1,5 +1,7 @@
-package import KeyValue
 import Loops
+import RESP
+import Scripting
+package import ShardState
 import Synchronization
 
 /// Subscriptions, and messages from clients to clients.
@@ -55,9 +57,9 @@ extension Gateway {
         case .published(let publication):
             // Other nodes can't be made to wait.
             if !(0..<loop.all.count).contains(where: { loop.all.isFull($0) }) { _ = deliver(publication) }
-        case .script(let source): _ = keep(source)
+        case .script(let source): _ = scripts.keep(source)
         case .scriptsForgotten: shared.scripts.withLock { $0.removeAll() }
-        case .scriptsKilled: scriptEngine?.kill()
+        case .scriptsKilled: scripts.engine?.kill()
         }
     }
 

@@ -1,4 +1,5 @@
-import KeyValue
+import Rows
+import ShardState
 
 /// What a client can subscribe to.
 enum SubscriptionKind: Hashable, Sendable {
@@ -7,7 +8,7 @@ enum SubscriptionKind: Hashable, Sendable {
     /// A channel of `SSUBSCRIBE`.
     case shardChannel
 
-    /// What a client is told when it subscribes, and when it ends that.
+    /// The names of the two commands, which their confirmations repeat.
     var names: (subscribed: String, unsubscribed: String) {
         switch self {
         case .channel: ("subscribe", "unsubscribe")
@@ -19,81 +20,47 @@ enum SubscriptionKind: Hashable, Sendable {
 
 /// Which clients of this node have subscribed to what. Clients are named by their ids.
 struct Subscriptions {
-    private var channels: [[UInt8]: Set<UInt64>] = [:]
-    private var shardChannels: [[UInt8]: Set<UInt64>] = [:]
-    private var patterns: [[UInt8]: (glob: Glob, clients: Set<UInt64>)] = [:]
+    private var clients: [SubscriptionKind: [Bytes: Set<UInt64>]] = [:]
+    /// The compiled form of each pattern that has subscribers.
+    private var globs: [Bytes: Glob] = [:]
 
     /// A message as some of the clients get it.
     struct Delivery {
-        let message: [[UInt8]]
+        let message: [Bytes]
         let clients: Set<UInt64>
     }
 
-    func count(of kind: SubscriptionKind) -> Int {
-        switch kind {
-        case .channel: channels.count
-        case .pattern: patterns.count
-        case .shardChannel: shardChannels.count
-        }
-    }
+    func count(of kind: SubscriptionKind) -> Int { clients[kind]?.count ?? 0 }
 
     /// The channels that have subscribers. A pattern's subscribers don't count.
-    func names(of kind: SubscriptionKind) -> [[UInt8]] {
-        switch kind {
-        case .channel: Array(channels.keys)
-        case .pattern: Array(patterns.keys)
-        case .shardChannel: Array(shardChannels.keys)
-        }
+    func names(of kind: SubscriptionKind) -> [Bytes] { Array(clients[kind, default: [:]].keys) }
+
+    func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { clients[kind]?[name]?.count ?? 0 }
+
+    mutating func subscribe(_ client: UInt64, to name: Bytes, _ kind: SubscriptionKind) {
+        clients[kind, default: [:]][name, default: []].insert(client)
+        if kind == .pattern, globs[name] == nil { globs[name] = Glob(name) }
     }
 
-    func subscriberCount(of name: [UInt8], _ kind: SubscriptionKind) -> Int { clients(of: name, kind).count }
-
-    private func clients(of name: [UInt8], _ kind: SubscriptionKind) -> Set<UInt64> {
-        switch kind {
-        case .channel: channels[name] ?? []
-        case .pattern: patterns[name]?.clients ?? []
-        case .shardChannel: shardChannels[name] ?? []
-        }
-    }
-
-    mutating func subscribe(_ client: UInt64, to name: [UInt8], _ kind: SubscriptionKind) {
-        switch kind {
-        case .channel: channels[name, default: []].insert(client)
-        case .pattern: patterns[name, default: (Glob(name), [])].clients.insert(client)
-        case .shardChannel: shardChannels[name, default: []].insert(client)
-        }
-    }
-
-    mutating func unsubscribe(_ client: UInt64, from name: [UInt8], _ kind: SubscriptionKind) {
-        switch kind {
-        case .channel: channels.remove(client, from: name)
-        case .shardChannel: shardChannels.remove(client, from: name)
-        case .pattern:
-            patterns[name]?.clients.remove(client)
-            if patterns[name]?.clients.isEmpty ?? false { patterns[name] = nil }
-        }
+    mutating func unsubscribe(_ client: UInt64, from name: Bytes, _ kind: SubscriptionKind) {
+        clients[kind]?[name]?.remove(client)
+        guard subscriberCount(of: name, kind) == 0 else { return }
+        clients[kind]?[name] = nil
+        if kind == .pattern { globs[name] = nil }
     }
 
     /// A client that has subscribed to the channel and to patterns that match it gets the message several times, as in Redis.
     func deliveries(of publication: Publication) -> [Delivery] {
-        let (channel, payload) = (publication.channel, publication.payload)
-        if publication.isSharded {
-            return shardChannels[channel].map { [Delivery(message: [Array("smessage".utf8), channel, payload], clients: $0)] } ?? []
-        }
+        let (channel, payload, isSharded) = (publication.channel, publication.payload, publication.isSharded)
         var deliveries: [Delivery] = []
-        if let clients = channels[channel] {
-            deliveries.append(Delivery(message: [Array("message".utf8), channel, payload], clients: clients))
+        if let clients = clients[isSharded ? .shardChannel : .channel]?[channel] {
+            deliveries.append(Delivery(message: [Array((isSharded ? "smessage" : "message").utf8), channel, payload], clients: clients))
         }
-        for (pattern, subscribers) in patterns where subscribers.glob.matches(channel) {
-            deliveries.append(Delivery(message: [Array("pmessage".utf8), pattern, channel, payload], clients: subscribers.clients))
+        guard !isSharded else { return deliveries }
+        for (pattern, glob) in globs where glob.matches(channel) {
+            let message = [Array("pmessage".utf8), pattern, channel, payload]
+            deliveries.append(Delivery(message: message, clients: clients[.pattern]?[pattern] ?? []))
         }
         return deliveries
-    }
-}
-
-extension [[UInt8]: Set<UInt64>] {
-    fileprivate mutating func remove(_ client: UInt64, from name: [UInt8]) {
-        self[name]?.remove(client)
-        if self[name]?.isEmpty ?? false { self[name] = nil }
     }
 }

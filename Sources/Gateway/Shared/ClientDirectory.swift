@@ -1,6 +1,7 @@
-import KeyValue
+import RESP
+import ShardState
 
-/// What clients are sent without having asked for it just now.
+/// A message to clients that is not the reply to a request.
 enum Push {
     /// For those of the clients that are on the loop which takes it.
     case message(Reply, to: Set<UInt64>)
@@ -18,7 +19,7 @@ struct ClientDirectory {
     var monitors: Set<UInt64> = []
     private var loops: [UInt64: Int] = [:]
     private var lastID: UInt64 = 0
-    /// For each loop, with the size of those that it has not been told of.
+    /// For each loop, with the size of the pushes since its last notification.
     private var queues: [(pushes: [Push], newBytes: Int)]
 
     init(loopCount: Int) { queues = Array(repeating: ([], 0), count: loopCount) }
@@ -52,7 +53,7 @@ struct ClientDirectory {
         }
     }
 
-    /// Tells all who track these keys.
+    /// Sends invalidations to the clients that track these keys.
     mutating func invalidate(_ keys: [[UInt8]]) {
         for (client, keys) in tracking.changed(keys) { invalidate(keys, for: client) }
     }

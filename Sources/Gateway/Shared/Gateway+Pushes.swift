@@ -1,6 +1,7 @@
-import KeyValue
 import Loops
 import NIOCore
+import RESP
+import Rows
 import Synchronization
 
 extension Gateway {
@@ -27,7 +28,7 @@ extension Gateway {
         switch push {
         case .message(let message, let clients): send(message, to: clients)
         case .invalidation(let keys, let id, let isRedirected):
-            guard let handler = connection(id), let client = handler.client else { return }
+            guard let handler = handlers[id], let client = handler.client else { return }
             let forgotten = keys.map { Reply.array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null
             if client.version == .resp3 {
                 handler.push(.push([.text("invalidate"), forgotten]))
@@ -35,7 +36,7 @@ extension Gateway {
                 handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), forgotten]))
             }
         case .brokenRedirect(let target, let id):
-            guard let handler = connection(id), handler.client?.version == .resp3 else { return }
+            guard let handler = handlers[id], handler.client?.version == .resp3 else { return }
             handler.push(.push([.text("tracking-redir-broken"), .integer(Int64(target))]))
         }
     }
@@ -44,7 +45,7 @@ extension Gateway {
         // Written once for all clients that speak the same version.
         var written: [ProtocolVersion: ByteBuffer] = [:]
         for id in clients {
-            guard let handler = connection(id), let version = handler.client?.version else { continue }
+            guard let handler = handlers[id], let version = handler.client?.version else { continue }
             if written[version] == nil { written[version, default: ByteBuffer()].write(message, as: version) }
             if let bytes = written[version] { handler.push(bytes) }
         }

@@ -1,7 +1,9 @@
+import RESP
+
 /// A reply to which other event loops have yet to add their parts.
 final class GatheredReply {
     fileprivate var reply: Reply?
-    /// Has to be set within the turn in which the reply was asked for.
+    /// Has to be set before the event loop runs its next task.
     var completion: (Reply) -> Void = { _ in }
 }
 

@@ -3,8 +3,8 @@ import Synchronization
 /// Counts the bytes that are held for all clients of a node together, and limits their sum. So one client may need much while the others
 /// need little.
 ///
-/// The first half of the limit is for whoever comes first. The second half is only for clients that hold no more than an equal share of a
-/// half. So the largest holders wait, and nobody waits for them. At the limit, only clients that hold next to nothing continue.
+/// The first half of the limit is open to every client. The second half is only for clients that hold no more than an equal share of a
+/// half. So the largest holders wait, and do not block the others. At the limit, only clients that hold next to nothing continue.
 final class SharedBound: Sendable {
     /// An amount up to this is not counted, and never makes a client wait. The buffers of an idle client may keep as much.
     static let uncountedBytes = 16 << 10
@@ -36,16 +36,4 @@ final class SharedBound: Sendable {
     private enum Stage: Int { case free, scarce, reached }
 
     private func stage(at bytes: Int) -> Stage { bytes < bytesMax / 2 ? .free : bytes < bytesMax ? .scarce : .reached }
-}
-
-/// What one client takes up of the shared limits, in bytes.
-struct HeldBytes: Hashable {
-    /// Replies that the client has not taken.
-    var replies = 0
-    /// Replies to commands under way, at their largest expected size.
-    var expectedReplies = 0
-    /// Requests that wait behind other requests.
-    var waitingRequests = 0
-    /// A request that has not arrived completely.
-    var unfinishedRequest = 0
 }

@@ -1,5 +1,7 @@
+import Commands
 package import Loops
 import NIOCore
+import RESP
 package import Sharding
 import Synchronization
 
@@ -10,9 +12,9 @@ package final class SharedGateway: Sendable {
         var clientsMax: Int
         var trackedKeysMax: Int
         var keyspaceEvents: KeyspaceEvents
-        var encodings = EncodingBounds()
+        var encodings: EncodingBounds = .standard
         var slowLog = SlowLog.Settings()
-        /// What `CLIENT PAUSE` has said.
+        /// Set by `CLIENT PAUSE`.
         var pause: (until: NIODeadline, onlyWrites: Bool)?
     }
 
@@ -27,30 +29,22 @@ package final class SharedGateway: Sendable {
     /// Scripts of this node's clients that are not answered yet.
     let scriptsUnderway = Atomic(0)
     let slowLog = Mutex(SlowLog())
-    let accessLog = Mutex(AccessLog())
-    /// What this datacenter's replicas have last said. Empty before that.
+    let aclLog = Mutex(ACLLog())
+    /// The latest answer of this datacenter's replicas. Empty before the first one.
     let databaseSizes = Mutex<[Int64]>([])
     let lastArrival = Mutex<Int64>(0)
-    /// The unfinished requests of all clients, in bytes. Small ones are not counted.
-    let unfinishedBytes = Atomic(0)
-    /// Replies that clients have not taken yet.
-    let waitingReplyBytes = Atomic(0)
-    /// The same, and replies that are still expected.
-    let waitingReplies: SharedBound
-    /// Requests that wait behind these replies.
-    let waitingRequests: SharedBound
+    let memory: ClientMemory
 
     package init(loops: LoopSet, settings: ClusterSettings, limits: GatewayLimits = GatewayLimits()) {
         var limits = limits
         // A request must have room for a value of the allowed size.
-        limits.requestBytesMax = max(limits.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
+        limits.request.requestBytesMax = max(limits.request.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
         self.limits = limits
         self.settings = settings
         gateways = PerLoop(loops)
         let events = KeyspaceEvents(settings.keyspaceEvents) ?? KeyspaceEvents()
         options = Mutex(Options(clientsMax: limits.clientsMax, trackedKeysMax: limits.trackedKeysMax, keyspaceEvents: events))
         clients = Mutex(ClientDirectory(loopCount: loops.count))
-        waitingReplies = SharedBound(limits.outputBytesMax / 3 * 2)
-        waitingRequests = SharedBound(limits.waitingRequestBytesMax)
+        memory = ClientMemory(limits)
     }
 }

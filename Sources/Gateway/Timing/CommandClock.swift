@@ -1,8 +1,9 @@
 import NIOCore
+import RESP
 import Replica
 import Synchronization
 
-/// What a reply's place knows of its command.
+/// What a reply's slot keeps of its command, to measure it.
 struct CommandUnderway {
     let startedAt: NIODeadline
     let kind: CommandKind
@@ -11,7 +12,7 @@ struct CommandUnderway {
     /// Its shard's ordinal. Nil if it concerns several or none.
     var shard: Int?
     /// Nil while no slow commands are noted.
-    let request: RequestCopies.Place?
+    let request: RequestCopies.Handle?
 }
 
 /// Measures each command once, for `/metrics` and for the slow log.
@@ -19,12 +20,12 @@ final class CommandClock {
     private let eventLoop: any EventLoop
     private let shared: SharedGateway
     private let wallClockMicroseconds: @Sendable () -> UInt64
-    /// New shards shift the ordinals, so the times begin anew.
+    /// New shards shift the ordinals, so the histograms are reset.
     var shardCount: Int { didSet { if shardCount != oldValue { times = CommandTimes(shardCount: shardCount) } } }
     private(set) var times: CommandTimes
     private(set) var totals = CommandTotals()
     var slowLog = SlowLog.Settings()
-    /// The clock is read once for all replies that leave in the same turn.
+    /// The clock is read once for all replies that leave in the same batch.
     private var replyTime: NIODeadline?
 
     init(eventLoop: any EventLoop, shared: SharedGateway, shardCount: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
@@ -40,13 +41,13 @@ final class CommandClock {
         totals = CommandTotals()
     }
 
-    /// The connections have their turn: whatever is answered from now on is answered later.
-    func turnBegins() { replyTime = nil }
+    /// The scheduler flushes the replies, so later ones need a new reading of the clock.
+    func batchBegins() { replyTime = nil }
 
-    /// `isTurnAhead`: `turnBegins` comes before the event loop waits again.
-    func answered(_ command: CommandUnderway, _ client: ClientState?, isTurnAhead: Bool) {
-        let now = isTurnAhead ? replyTime ?? eventLoop.now : eventLoop.now
-        if isTurnAhead { replyTime = now }
+    /// `isBatchScheduled`: `batchBegins` comes before the event loop waits again.
+    func answered(_ command: CommandUnderway, _ client: ClientState?, isBatchScheduled: Bool) {
+        let now = isBatchScheduled ? replyTime ?? eventLoop.now : eventLoop.now
+        if isBatchScheduled { replyTime = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         times.add(nanoseconds: nanoseconds, command.kind, shard: command.shard)
         totals.add(nanoseconds: nanoseconds, command: command.ordinal)

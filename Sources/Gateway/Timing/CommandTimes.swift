@@ -44,25 +44,25 @@ package struct CommandTimes: Hashable, Sendable {
     }
 
     mutating func add(nanoseconds: Int64, _ kind: CommandKind, shard: Int?) {
-        histograms[place(kind, shard)].add(nanoseconds: nanoseconds)
+        histograms[index(of: kind, shard)].add(nanoseconds: nanoseconds)
     }
 
     mutating func add(_ other: CommandTimes) {
-        for place in histograms.indices where place < other.histograms.count { histograms[place].add(other.histograms[place]) }
-        for place in failures.indices { failures[place] += other.failures[place] }
+        for index in histograms.indices where index < other.histograms.count { histograms[index].add(other.histograms[index]) }
+        for index in failures.indices { failures[index] += other.failures[index] }
     }
 
     mutating func addFailure(_ failure: ServiceFailure) { failures[FailureReason(failure).rawValue] += 1 }
 
     /// `shard` is its ordinal. Nil stands for the commands that concern no single shard. A shard may be newer than these times.
     package func histogram(_ kind: CommandKind, shard: Int?) -> DurationHistogram {
-        place(kind, shard) < histograms.count ? histograms[place(kind, shard)] : DurationHistogram()
+        index(of: kind, shard) < histograms.count ? histograms[index(of: kind, shard)] : DurationHistogram()
     }
 
     /// All commands that concern keys.
     package var ofKeys: DurationHistogram {
-        histograms.indices.reduce(into: DurationHistogram()) { sum, place in
-            if place % CommandKind.allCases.count != CommandKind.other.rawValue { sum.add(histograms[place]) }
+        histograms.indices.reduce(into: DurationHistogram()) { sum, index in
+            if index % CommandKind.allCases.count != CommandKind.other.rawValue { sum.add(histograms[index]) }
         }
     }
 
@@ -71,7 +71,7 @@ package struct CommandTimes: Hashable, Sendable {
         [CommandKind.read, .write, .script].reduce(into: DurationHistogram()) { $0.add(histogram($1, shard: shard)) }
     }
 
-    private func place(_ kind: CommandKind, _ shard: Int?) -> Int {
+    private func index(of kind: CommandKind, _ shard: Int?) -> Int {
         let row = hasShards ? (shard ?? -1) + 1 : 0
         return row * CommandKind.allCases.count + kind.rawValue
     }

@@ -1,16 +1,18 @@
+import Commands
+
 /// How often each command was answered, how long that took, and with which errors: the sections `Commandstats` and `Errorstats` of `INFO`.
 struct CommandTotals {
     private struct Total {
         var count: UInt64 = 0
-        /// Errors for lack of a right, and all others.
+        /// ACL denials, and all other errors.
         var rejected: UInt64 = 0
         var failed: UInt64 = 0
         var nanoseconds: Int64 = 0
     }
 
-    /// By the commands' ordinals.
+    /// Indexed by the command's ordinal.
     private var totals: [Total] = []
-    /// By their first words.
+    /// How many errors began with each first word.
     private var errors: [String: UInt64] = [:]
     private(set) var errorCount: UInt64 = 0
 
@@ -53,7 +55,7 @@ struct CommandTotals {
 
     /// Those that have been answered, as in Redis.
     var fields: [(String, String)] {
-        CommandTable.all.flatMap { [$0] + $0.subcommands }.compactMap { command in
+        CommandTable.withSubcommands.compactMap { command in
             guard totals.indices.contains(command.ordinal), totals[command.ordinal].count > 0 else { return nil }
             let total = totals[command.ordinal]
             let microseconds = total.nanoseconds / 1000

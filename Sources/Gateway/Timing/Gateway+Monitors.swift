@@ -1,4 +1,5 @@
-import KeyValue
+import RESP
+import Rows
 import Synchronization
 
 /// `MONITOR`: shows each command of this node's clients as it comes.

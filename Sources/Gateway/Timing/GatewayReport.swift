@@ -25,8 +25,8 @@ extension Gateway {
             completion(
                 GatewayReport(
                     counters: sum.counters, times: sum.times, clients: connectedClients, clientsMax: options.clientsMax,
-                    unfinishedRequestBytes: unfinishedBytes, waitingRequestBytes: shared.waitingRequests.bytes,
-                    waitingReplyBytes: waitingReplyBytes))
+                    unfinishedRequestBytes: shared.memory.unfinishedRequestBytes, waitingRequestBytes: shared.memory.requests.bytes,
+                    waitingReplyBytes: shared.memory.waitingReplyBytes))
         }
     }
 }

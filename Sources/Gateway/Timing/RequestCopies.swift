@@ -1,3 +1,5 @@
+import RESP
+
 /// The beginnings of a client's requests, kept until they are answered: the slow log shows a slow one with its arguments. The buffer is used
 /// again and again, so that a copy allocates nothing.
 final class RequestCopies {
@@ -11,7 +13,7 @@ final class RequestCopies {
     private var bytes: [UInt8] = []
 
     /// Where a request is. It keeps the buffer alive.
-    struct Place {
+    struct Handle {
         fileprivate let copies: RequestCopies
         fileprivate let start: Int
         fileprivate let argumentCount: Int
@@ -25,28 +27,28 @@ final class RequestCopies {
     /// Only while no request is kept.
     func forget() { bytes.removeAll(keepingCapacity: true) }
 
-    func copy(_ arguments: Arguments) -> Place {
-        let place = Place(copies: self, start: bytes.count, argumentCount: arguments.count)
+    func copy(_ arguments: Arguments) -> Handle {
+        let handle = Handle(copies: self, start: bytes.count, argumentCount: arguments.count)
         for index in 0..<min(arguments.count, Self.argumentsMax) {
             let argument = arguments[index]
             withUnsafeBytes(of: UInt32(argument.count)) { bytes.append(contentsOf: $0) }
             bytes.append(contentsOf: argument.prefix(Self.argumentBytesMax))
         }
-        return place
+        return handle
     }
 
-    private func arguments(at place: Place) -> [[UInt8]] {
-        var position = place.start
-        var arguments = (0..<min(place.argumentCount, Self.argumentsMax)).map { _ in
+    private func arguments(at handle: Handle) -> [[UInt8]] {
+        var position = handle.start
+        var arguments = (0..<min(handle.argumentCount, Self.argumentsMax)).map { _ in
             let length = bytes.withUnsafeBytes { Int($0.loadUnaligned(fromByteOffset: position, as: UInt32.self)) }
             let shown = min(length, Self.argumentBytesMax)
             position += 4 + shown
             let hidden = length > shown ? "... (\(length - shown) more bytes)" : ""
             return Array(bytes[position - shown..<position]) + Array(hidden.utf8)
         }
-        if place.argumentCount > Self.argumentsMax {
+        if handle.argumentCount > Self.argumentsMax {
             // The last one that is shown says how many are not.
-            arguments[Self.argumentsMax - 1] = Array("... (\(place.argumentCount - Self.argumentsMax + 1) more arguments)".utf8)
+            arguments[Self.argumentsMax - 1] = Array("... (\(handle.argumentCount - Self.argumentsMax + 1) more arguments)".utf8)
         }
         return arguments
     }

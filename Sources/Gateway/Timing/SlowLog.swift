@@ -1,4 +1,5 @@
 import DequeModule
+import RESP
 
 /// The latest commands that took long, for `SLOWLOG`.
 struct SlowLog {
@@ -10,6 +11,12 @@ struct SlowLog {
         let arguments: [[UInt8]]
         let address: String
         let name: String
+
+        var reply: Reply {
+            .array([
+                .integer(number), .integer(seconds), .integer(microseconds), .array(arguments.map(Reply.bulk)), .text(address), .text(name),
+            ])
+        }
     }
 
     /// An entry may take some 4 KiB.

@@ -1,6 +1,7 @@
-import KeyValue
 package import Paxos
 import Replica
+import Rows
+import ShardState
 package import Sharding
 package import Storage
 

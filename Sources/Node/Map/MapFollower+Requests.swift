@@ -1,7 +1,7 @@
 import ClusterFile
-import KeyValue
 import Replica
 import Routing
+import Rows
 import Sharding
 import Storage
 

@@ -1,6 +1,8 @@
 import ClusterFile
-import KeyValue
+import Commands
 import Replica
+import Rows
+import ShardState
 
 /// Reads and writes the rows of the map's group, from any node.
 struct MapTable: Sendable {
@@ -28,8 +30,8 @@ struct MapTable: Sendable {
     func replace(_ former: ClusterMap?, with next: ClusterMap) async throws(ExitFailure) -> Bool {
         let (before, after) = (former.map(Self.values) ?? [:], Self.values(next))
         let commands = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted().map { name -> Command in
-            guard let value = after[name] else { return .mutation(.delete(keys: [Array(name.utf8)])) }
-            return .mutation(.set(key: Array(name.utf8), value: Array(value.utf8), condition: .always, returnsPrevious: false))
+            guard let value = after[name] else { return .mutation(.write(DeleteKeys(keys: [Array(name.utf8)]))) }
+            return .mutation(.write(SetString(key: Array(name.utf8), value: Array(value.utf8))))
         }
         let epoch = ExpectedRow(
             key: Array(Self.epochKey.utf8), content: before[Self.epochKey].map { .string(Array($0.utf8)) }, expiresAt: nil)
@@ -64,7 +66,7 @@ struct MapTable: Sendable {
     }
 
     private func values(_ keys: [String], isLocal: Bool) async throws(ExitFailure) -> [String: String] {
-        let reply = await runtime.execute(.query(.getMany(keys: keys.map { Array($0.utf8) })), at: .map(isLocal: isLocal))
+        let reply = await runtime.execute(.query(.read(GetStrings(keys: keys.map { Array($0.utf8) }))), at: .map(isLocal: isLocal))
         guard case .outcome(.values(let found)) = reply else { throw Self.failure(reply) }
         var values: [String: String] = [:]
         for (key, value) in zip(keys, found) { values[key] = value.map { String(decoding: $0, as: UTF8.self) } }

@@ -13,7 +13,7 @@ struct ProcessUsage: Hashable, Sendable {
     /// Nil if /proc can't be read.
     static func read() -> ProcessUsage? {
         guard let statistics = text("/proc/self/stat"), let system = text("/proc/stat") else { return nil }
-        // The program's name, in parentheses, may hold blanks. The fields behind it begin with the third of proc(5).
+        // The program's name, in parentheses, may hold blanks. The fields after it begin with the third of proc(5).
         let fields = (statistics.split(separator: ")").last ?? "").split(separator: " ").map { Double($0) ?? 0 }
         let bootLine = system.split(separator: "\n").first { $0.hasPrefix("btime ") }
         guard fields.count > 21, let bootSeconds = bootLine.flatMap({ Double($0.dropFirst(6)) }) else { return nil }

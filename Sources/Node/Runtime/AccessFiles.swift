@@ -1,4 +1,7 @@
 import ClusterFile
+import CoreFoundation
+// The compiler counts the C structures of this file as members of the first module that has included their header.
+import CDispatch
 import Encryption
 import Foundation
 import Gateway

@@ -1,3 +1,5 @@
+// The compiler counts the C structures of this file as members of the first module that has included their header.
+import CDispatch
 import Glibc
 import Paxos
 

@@ -2,6 +2,7 @@ import Encryption
 import Gateway
 import Logging
 import Replica
+import Scripting
 import Sharding
 
 /// The state that exists before a node's event loops start, and that they all share.

@@ -1,5 +1,4 @@
 import Gateway
-import KeyValue
 import Logging
 import Loops
 import NIOCore
@@ -61,7 +60,7 @@ final class NodeRuntime {
                 onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
                 onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
                 onBroadcast: { message, _ in shards.gateway?.received(message) }, onStreamsChanged: { shards.streamsChanged(with: $0) },
-                onConnected: { shards.gateway?.shareScripts() }, log: { [log = parts.log] in log.notice("\($0)") }))
+                onConnected: { shards.gateway?.scripts.share() }, log: { [log = parts.log] in log.notice("\($0)") }))
     }
 
     /// Fails if a port can't be opened.

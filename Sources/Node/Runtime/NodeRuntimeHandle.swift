@@ -1,12 +1,13 @@
 import ClusterFile
+import Commands
 import Gateway
-import KeyValue
 import Logging
 import Loops
 import NIOCore
 import NIOPosix
 import Paxos
 import Replica
+import ShardState
 import Sharding
 import Synchronization
 

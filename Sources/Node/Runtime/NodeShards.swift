@@ -1,9 +1,9 @@
 import Gateway
-import KeyValue
 import Loops
 import Paxos
 import Replica
 import Routing
+import ShardState
 import Sharding
 import Transport
 
@@ -100,7 +100,7 @@ final class NodeShards: LoopMember {
     }
 
     func streamsChanged(with nodes: [NodeID]) {
-        gateway?.streamsChanged(with: nodes)
+        gateway?.scripts.streamsChanged(with: nodes)
         onEveryLoop { shards in
             shards.nodesWithStreams = nodes
             for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamsChanged(with: nodes) } }

@@ -9,14 +9,14 @@ package import Sharding
 package import Storage
 import Synchronization
 
-/// A node's open directory: its lock, and its replicas, each by its ordinal in `NodeGroups`.
+/// A node's open directory: its lock and its replicas. A replica's key is its ordinal in `NodeGroups`.
 final class NodeStorage: Sendable {
     private struct Replica: Sendable {
         let shard: ShardDescription
         let files: OpenReplica
         let queues: StorageThreads.Queues
 
-        /// Writes what has been applied, and closes the files. Returns when that is done.
+        /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
         func close() {
             files.ledger.close()
             files.table.close()
@@ -60,7 +60,7 @@ final class NodeStorage: Sendable {
             return StorageHandlers(
                 completed: { mailbox.post($0, from: ordinal) },
                 failed: { [log] error in
-                    // There is no retry, answer or cleanup. Recovery starts from what is on disk.
+                    // The process exits without a retry, a reply or cleanup. The next start recovers from the files.
                     log.critical("\(error)")
                     LineOutput.standardError.flush()
                     _exit(ExitFailure(error).code)
@@ -80,7 +80,7 @@ final class NodeStorage: Sendable {
     /// Replicas are added and removed one after the other.
     private let changes = DispatchQueue(label: "decree.replicas")
 
-    /// The end of the name of a directory that is being deleted. No shard's name has a dot.
+    /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"
 
     init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
@@ -100,8 +100,9 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// Opens the replicas in parallel: those that the cluster file assigns to the node, and those that it had before. New ones are created only after the file
-    /// has passed the range check, since the former file would reject their directories.
+    /// Opens in parallel the replicas that the cluster file assigns to the node, and those that are already on disk. Creates new replicas
+    /// only after the cluster file has passed the range check. Otherwise a refused file would leave directories behind, and the node could
+    /// not start with the previous cluster file either (`checkFits`).
     private static func openAll(_ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads) throws(StorageError) -> [Int: Replica] {
         let (directory, node, log) = (opener.directory, opener.node, opener.log)
         var replicas: [Int: Replica] = [:]
@@ -192,7 +193,7 @@ final class NodeStorage: Sendable {
         for name in names where name.hasSuffix(removedSuffix) { try? FileManager.default.removeItem(atPath: "\(directory)/\(name)") }
     }
 
-    /// One line for each replica.
+    /// Logs the state of each replica, and warns if it does not vote.
     func describe(_ cluster: ClusterDescription, to log: Logger) {
         for (ordinal, shard) in cluster.shards.enumerated() {
             guard let replica = replica(ofShard: ordinal) else { continue }
@@ -211,7 +212,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// Writes what has been applied, and closes the files. Returns when that is done.
+    /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
     func close() {
         changes.sync {
             for replica in replicas.withLock({ $0.values }) { replica.close() }
@@ -220,8 +221,8 @@ final class NodeStorage: Sendable {
         lock.release()
     }
 
-    /// Refuses a directory with half a restore, or with replicas of other shards than those of the cluster file. A shard that was renamed
-    /// there would silently start empty, and one that was removed would be forgotten.
+    /// Refuses a directory that holds an unfinished restore, or a replica of a shard that the cluster file does not list. Otherwise a shard
+    /// that was renamed in the cluster file would silently start empty, and a removed shard would be forgotten.
     static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
         guard !RestoreMark.stands(in: directory) else { throw StorageError(.foreign, RestoreMark.problem(directory)) }
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []

@@ -1,15 +1,17 @@
-import KeyValue
 import Loops
 import NIOCore
 import Paxos
 import Replica
+import ShardState
 import Transport
 
-/// Stands in a router for a shard that another event loop owns. Commands reach the shard in their order.
+/// A router's proxy for a shard that another event loop owns. Commands reach the shard in order.
 final class ShardOnOtherLoop: CommandExecutor {
     private let ordinal: Int
     private let owner: Int
     private unowned let shards: NodeShards
+    /// As of the latest reply, since only the owner's loop may ask the shard.
+    private(set) var featureLevel: UInt16 = 0
 
     init(_ ordinal: Int, from shards: NodeShards) {
         self.ordinal = ordinal
@@ -20,17 +22,22 @@ final class ShardOnOtherLoop: CommandExecutor {
     /// Does what `ask` does, with fewer closures: most commands of a node come this way.
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         let loop = shards.loop
-        let caller = NIOLoopBound(Caller(completion: completion), eventLoop: loop.eventLoop)
+        let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)
         loop.post(to: owner) { [members = shards.members, origin = loop.index, owner, ordinal] in
             let there = members[owner]
-            there.executors[ordinal].execute(command, isLocal: isLocal) { [loop = there.loop] reply in
-                loop.post(to: origin) { caller.value.completion(reply) }
+            let executor = there.executors[ordinal]
+            executor.execute(command, isLocal: isLocal) { [loop = there.loop, level = executor.featureLevel] reply in
+                loop.post(to: origin) {
+                    caller.value.shard.featureLevel = level
+                    caller.value.completion(reply)
+                }
             }
         }
     }
 
     /// A closure that is a generic argument by itself would be wrapped in another one.
     private struct Caller {
+        let shard: ShardOnOtherLoop
         let completion: (ServiceReply) -> Void
     }
 

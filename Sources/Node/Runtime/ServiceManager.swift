@@ -32,7 +32,7 @@ package struct ServiceManager: Hashable, Sendable {
         address.sun_family = sa_family_t(AF_UNIX)
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: socketPath.utf8) }
         if socketPath.hasPrefix("@") { address.sun_path.0 = 0 }
-        // The name ends with its last character: in the abstract namespace, zeros behind it would belong to it.
+        // The name ends with its last character: in the abstract namespace, trailing zeros would belong to it.
         let length = socklen_t(MemoryLayout<sa_family_t>.size + socketPath.utf8.count)
         let flags = Int32(MSG_NOSIGNAL) | (waits ? 0 : Int32(MSG_DONTWAIT))
         return withUnsafePointer(to: &address) { pointer in

@@ -5,6 +5,7 @@ import NIOCore
 import Paxos
 import Replica
 import Routing
+import Scripting
 import Sharding
 import Storage
 import Transport
@@ -24,7 +25,7 @@ final class ShardHost {
     private let log: Logger
     /// A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
-    /// Of the shards with a replica here.
+    /// The timings of the shards that have a replica here.
     private var timings: [Int: LoopTiming] = [:]
     private var remoteTimings: [LoopTiming] = []
     /// The completion of each pending addition or removal of a replica, by the group's ordinal.

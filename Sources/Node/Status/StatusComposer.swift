@@ -87,7 +87,7 @@ package struct StatusComposer {
         return StatusDocument.KeyMove(shard: shard?.name ?? "", stage: "\(progress.stage)", copiedCount: progress.copiedCount)
     }
 
-    /// Of a shard without a replica here.
+    /// The status of a shard that has no replica here.
     private func status(_ shard: ShardDescription, leader: NodeID?) -> StatusDocument.Shard {
         StatusDocument.Shard(
             name: shard.name, keys: shard.keys.text, role: StatusDocument.Shard.withoutReplica, leader: leader.map(name),

@@ -1,9 +1,10 @@
 package import ClusterFile
 import Foundation
-import KeyValue
+import Glibc
 import Node
 import Paxos
 import RESP
+import ShardState
 import Sharding
 import Storage
 

@@ -1,5 +1,5 @@
-package import KeyValue
 package import Paxos
+package import ShardState
 
 /// The splits that the files of one backup record. The files are copied at different times, so a split may have happened between two of them.
 package struct CopiedSplits {

@@ -1,7 +1,7 @@
 package import ClusterFile
-import KeyValue
 import Node
 import Paxos
+import ShardState
 import Storage
 
 /// Describes the contents of a replica's files as text. This is safe while the node runs.

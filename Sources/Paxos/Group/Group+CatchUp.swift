@@ -1,6 +1,6 @@
-/// Fetches chosen entries from peers, and serves their fetches.
+/// Fetches chosen entries from peers, and serves their fetches. A *run* is a sequence of consecutive entries in one message.
 extension Group {
-    /// Whether the log may take more entries. It may not while the table is too far behind.
+    /// Whether the log may take more fetched entries. False while too many chosen entries wait for the table to apply them.
     var tableHasRoom: Bool {
         let count = unappliedCount
         return count == 0 || count <= settings.applyingEntriesMax * 4 && log.byteCount <= 2 * settings.heldBytesMax
@@ -11,8 +11,8 @@ extension Group {
 
     // MARK: Fetching
 
-    /// Fetches announced slots that the leader will not send by itself: slots below the ballot's first, and slots that an earlier heartbeat
-    /// announced and that still have not arrived.
+    /// Fetches chosen slots that the leader will not send by itself. These are the slots below its ballot's first slot, and the slots that
+    /// an earlier heartbeat announced as chosen but that have not arrived.
     mutating func fetchMissing(announced: Slot, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         let isMissing = chosenUpTo.next < acceptor.first || acceptor.upTo < acceptor.announced
         acceptor.note(announced: announced)
@@ -37,7 +37,7 @@ extension Group {
     }
 
     mutating func handle(_ message: ChosenEntries, from node: NodeID, _ now: Instant, _ output: inout Output) {
-        // A short last run may overtake longer ones. It is requested again once they have arrived.
+        // The short last run of an answer may overtake the longer runs before it. The replica drops it and requests it again later.
         guard message.first <= chosenUpTo.next else { return catchUp.droppedOutOfOrder(from: node) }
         guard leadership == nil else { return }
         if message.entries.isEmpty, message.compactedUpTo >= chosenUpTo.next {
@@ -75,8 +75,9 @@ extension Group {
         learn(chosenUpTo: acceptor.announced, now)
     }
 
-    /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, and lacks the slots
-    /// that name the sender. It fetches them, and counts no vote of the sender until then (docs/protocol.md, "Members that were away").
+    /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, so it lacks the
+    /// slots that made the sender a member. It ignores the sender's votes until it has fetched those slots (docs/protocol.md, "Members that
+    /// were away").
     mutating func receive(fromNewMember envelope: Envelope, _ now: Instant, _ output: inout Output) {
         let sender = envelope.from.node
         switch envelope.message {
@@ -122,7 +123,7 @@ extension Group {
         for row in rows.entries where row.slot == request.from.advanced(by: entries.count) && row.slot <= request.through {
             entries.append(row.entry)
         }
-        // A replica that has neither the rows nor a table that covers them does not report them as compacted. The peer then asks the next one.
+        // A replica reports rows as compacted only if its table covers them. Otherwise the peer asks the next replica.
         let compactedUpTo = rows.compactedUpTo <= appliedUpTo && !isWitness ? rows.compactedUpTo : .none
         let next = request.from.advanced(by: entries.count)
         let isFollowed = request.runs > 1 && !entries.isEmpty && next <= request.through

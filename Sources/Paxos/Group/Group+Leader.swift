@@ -1,4 +1,4 @@
-/// Phase 2 on the leader's side. An `index` is that of a follower in `Leadership.followers`.
+/// Phase 2 on the leader's side. Each `index` parameter is a follower's position in `Leadership.followers`.
 extension Group {
     mutating func lead(_ ballot: Ballot, reported: [[SlottedEntry]], _ now: Instant, _ output: inout Output) {
         invariant(ballot == promised, "a leader leads under the ballot that it has promised")
@@ -24,7 +24,7 @@ extension Group {
     /// How many bytes of commands this leader can take now. The last command may exceed it.
     package var proposalByteRoom: Int { max(0, settings.heldBytesMax - log.byteCount) }
 
-    /// Without a `stamp`, the entries get that of the last one.
+    /// The entries get `stamp` or the previous entry's stamp, whichever is greater.
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, _ now: Instant, _ output: inout Output) {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
         append(entries, now, &output)
@@ -87,8 +87,8 @@ extension Group {
         sendEntries(from: first, to: index, &output)
     }
 
-    /// Advances the chosen index. A slot is chosen once a quorum of the configuration that governs it has acknowledged it. Only the lives
-    /// that this configuration names count.
+    /// Advances the chosen index. A slot is chosen once a quorum of the configuration that governs it has acknowledged it. An
+    /// acknowledgement counts only if that configuration names its sender's node and incarnation (`Life`) as a voter.
     mutating func advanceChosen(_ now: Instant, _ output: inout Output) {
         guard let leadership else { return }
         let own = durability.acknowledgement.ballot == leadership.ballot ? durability.acknowledgement.upTo : leadership.first.previous
@@ -110,8 +110,9 @@ extension Group {
         }
     }
 
-    /// Gives up the lease, and becomes a candidate under a higher ballot at once. Otherwise a candidate of a lower ballot that has fetched
-    /// the new configuration could have a slot chosen by members that never promised this leader's ballot.
+    /// Gives up the lease, and becomes a candidate under a higher ballot at once. The members of a new configuration may never have
+    /// promised this leader's ballot. Without a new phase 1, a candidate with a lower ballot could fetch that configuration and get a slot
+    /// chosen by those members.
     private mutating func prepareAgain(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
         guard let ballot = leadership?.ballot else { return }
         stepDown(reason, now, &output)

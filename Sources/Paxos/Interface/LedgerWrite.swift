@@ -93,7 +93,7 @@ package struct LedgerState: Hashable, Sendable {
     package var peers: [PeerMemory]
 
     /// Combines a ledger with the table beside it. The table may be ahead, because the ledger does not sync for its chosen index
-    /// alone. What is applied is chosen.
+    /// alone. Every applied slot is chosen.
     /// - Parameters:
     ///   - configurations: the chosen configurations that the ledger has recorded. The same holds for `settings`.
     ///   - rows: every row above `recordedChosenUpTo`, ascending, and without a gap up to `appliedUpTo`.

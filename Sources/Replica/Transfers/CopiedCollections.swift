@@ -1,5 +1,5 @@
 internal import DequeModule
-import KeyValue
+import Rows
 
 /// The collections of a transfer that are too large for one step: how far each has been copied, and which copied elements have changed since.
 struct CopiedCollections {
@@ -50,8 +50,9 @@ struct CopiedCollections {
         unfinished.append(id)
     }
 
-    /// The key has been read again, and has this collection or none. Returns whether that is the one that the receiver has. What is left of another
-    /// one must not be copied into the key: its elements stay in the table for a while, or belong to another key by now.
+    /// Call it after reading `key` again. `id` is the key's collection, or nil if it has none. Returns whether the receiver has the same
+    /// collection. The remains of a different collection must not be copied into the key: its elements stay in the table for a while, or
+    /// belong to another key by now.
     mutating func confirm(_ key: [UInt8], has id: UInt64?) -> Bool {
         guard let known = ids[key] else { return false }
         if known != id { (ids[key], progress[known]) = (nil, nil) }
@@ -100,7 +101,7 @@ struct CopiedCollections {
 
     mutating func note(_ change: ElementChange) -> Effect {
         guard let copied = progress[change.collection] else { return .none }
-        guard copied.hasCopied(change.place) else {
+        guard copied.hasCopied(change.subkey) else {
             progress[change.collection]?.left += 1
             return .aheadOfCopy
         }
@@ -120,11 +121,11 @@ struct CopiedCollections {
     /// Changed elements with the keys of their collections, ascending by collection and place.
     mutating func takeChanges(atMost limit: Int) -> [(key: [UInt8], change: ElementChange)] {
         let taken = changed.removeFirst(atMost: limit).sorted {
-            $0.collection == $1.collection ? $0.place.precedes($1.place) : $0.collection < $1.collection
+            $0.collection == $1.collection ? $0.subkey.precedes($1.subkey) : $0.collection < $1.collection
         }
         for change in taken { progress[change.collection]?.changedCount -= 1 }
         return taken.compactMap { change in
-            progress[change.collection].flatMap { $0.hasCopied(change.place) ? ($0.key, change) : nil }
+            progress[change.collection].flatMap { $0.hasCopied(change.subkey) ? ($0.key, change) : nil }
         }
     }
 }

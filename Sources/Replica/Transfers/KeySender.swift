@@ -1,6 +1,8 @@
+package import Commands
 internal import DequeModule
-package import KeyValue
 package import Paxos
+package import Rows
+package import ShardState
 package import Sharding
 
 /// Moves keys of this shard to another one while both serve (docs/protocol.md, "Moving keys"). It runs where this shard's leader is. The next leader
@@ -154,7 +156,7 @@ package final class KeySender {
     /// Nil if any key may have changed.
     package func changed(_ changes: KeyChanges?) {
         guard needsChanges else { return }
-        guard let changes, !changes.isAnew else { return begin() }
+        guard let changes, !changes.isFlushed else { return begin() }
         // The first pass ends however much changes behind it, unless a collection grows ahead of it.
         let isThrottled = !isFirstPass || changedKeys.count > Self.changedKeysMax
         for change in changes.changes where keys.contains(change.key) {
@@ -403,9 +405,9 @@ package final class KeySender {
             var unreadCount = 0
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
-                outbox.append(elements.map { .init(place: $0.place, value: $0.value) }, of: key, partBytesMax: bytesAtOnce)
+                outbox.append(elements.map { .init(subkey: $0.subkey, value: $0.value) }, of: key, partBytesMax: bytesAtOnce)
                 guard elements.count == firstElementCount, let last = elements.last else { continue }
-                collections.add(collection, key: key, next: last.place + [0])
+                collections.add(collection, key: key, next: last.subkey + [0])
                 unreadCount += CopiedCollections.size(of: collection)
             }
             // The step that has found them counts too, and the last one is seldom full. With less, replacing one collection again and again
@@ -420,8 +422,8 @@ package final class KeySender {
         readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: Self.allElements.upper), $0.limit) }) { [self] found in
             for (part, elements) in zip(parts, found) {
                 collections.advance(
-                    part.id, by: elements.count, to: elements.count == part.limit ? elements.last.map { $0.place + [0] } : nil)
-                outbox.append(elements.map { .init(place: $0.place, value: $0.value) }, of: part.key, partBytesMax: bytesAtOnce)
+                    part.id, by: elements.count, to: elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil)
+                outbox.append(elements.map { .init(subkey: $0.subkey, value: $0.value) }, of: part.key, partBytesMax: bytesAtOnce)
             }
             elementBatch.adapt(to: found.reduce(0) { $0 + $1.count }, of: outbox.byteCount, bytesAtOnce: bytesAtOnce)
             nextStep()
@@ -430,11 +432,11 @@ package final class KeySender {
 
     private func readChangedElements() {
         let taken = collections.takeChanges(atMost: elementBatch.count)
-        readElements(taken.map { ($1.collection, ElementRange(from: $1.place, to: $1.place + [0]), 1) }) { [self] found in
+        readElements(taken.map { ($1.collection, ElementRange(from: $1.subkey, to: $1.subkey + [0]), 1) }) { [self] found in
             var start = 0
             for end in taken.indices where end + 1 == taken.count || taken[end + 1].key != taken[end].key {
                 outbox.append(
-                    (start...end).map { .init(place: taken[$0].change.place, value: found[$0].first?.value) }, of: taken[end].key,
+                    (start...end).map { .init(subkey: taken[$0].change.subkey, value: found[$0].first?.value) }, of: taken[end].key,
                     partBytesMax: bytesAtOnce)
                 start = end + 1
             }
@@ -454,7 +456,7 @@ package final class KeySender {
                 outcomes.map { outcome in
                     guard case .values(let values) = outcome else { return [] }
                     return stride(from: 0, to: values.count - values.count % 2, by: 2).map {
-                        Element(place: values[$0] ?? [], value: values[$0 + 1] ?? [])
+                        Element(subkey: values[$0] ?? [], value: values[$0 + 1] ?? [])
                     }
                 })
         }

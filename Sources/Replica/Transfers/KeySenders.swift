@@ -1,5 +1,7 @@
-package import KeyValue
+import Commands
 package import Paxos
+import Rows
+package import ShardState
 import Sharding
 
 /// All shards that get keys from this one, on the node that leads it.

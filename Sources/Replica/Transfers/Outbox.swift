@@ -1,5 +1,5 @@
 internal import DequeModule
-import KeyValue
+import ShardState
 
 /// The rows that a split has read, and that its receiver does not have yet.
 struct Outbox {
@@ -13,7 +13,7 @@ struct Outbox {
     mutating func append(_ changes: [TransferredRow.ChangedElement], of key: [UInt8], partBytesMax: Int) {
         var (part, partBytes) = ([TransferredRow.ChangedElement](), 0)
         for change in changes {
-            let byteCount = change.place.count + (change.value?.count ?? 0)
+            let byteCount = change.subkey.count + (change.value?.count ?? 0)
             if partBytes + byteCount > partBytesMax, !part.isEmpty {
                 rows.append(.elements(key: key, part))
                 (part, partBytes) = ([], 0)

@@ -1,5 +1,5 @@
-package import KeyValue
 import Paxos
+import ShardState
 package import Sharding
 
 /// Has a shard's leader write the shard's range into the log, where the log lacks it (docs/protocol.md, "A shard's range").

@@ -1,4 +1,5 @@
-internal import KeyValue
+import Commands
+import ShardState
 
 /// Writes that wait at the leader, so that moving keys are copied faster than they change. The later writes of their sessions wait behind
 /// them. All other writes proceed. A script waits before it runs (`ProcedureQueue`), since its TTLs and IDs are as of that moment.

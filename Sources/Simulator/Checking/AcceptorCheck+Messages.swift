@@ -14,10 +14,10 @@ extension AcceptorCheck {
     }
 
     private mutating func record(_ ballot: Ballot, _ first: Slot) {
-        if heard.map({ $0.ballot < ballot }) ?? true { heard = (ballot, first) }
+        if leader.map({ $0.ballot < ballot }) ?? true { leader = (ballot, first) }
     }
 
-    mutating func says(_ message: Message, _ votes: inout Votes) -> String? {
+    mutating func sends(_ message: Message, _ votes: inout Votes) -> String? {
         switch message {
         case .promise(let message): check(message, &votes)
         case .prepare(let message): check(message, &votes)
@@ -36,10 +36,10 @@ extension AcceptorCheck {
 
     private mutating func check(_ message: Prepare, _ votes: inout Votes) -> String? {
         if message.ballot > promise { return "promises: \(message.ballot) is proposed before it is synced" }
-        if let stood, stood.ballot == message.ballot, stood.life != currentLife {
+        if let candidacy, candidacy.ballot == message.ballot, candidacy.life != life {
             return "promises: \(message.ballot) is used in two lives"
         }
-        stood = (message.ballot, currentLife)
+        candidacy = (message.ballot, life)
         votes.prepares(message.ballot, from: message.from, by: voter)
         return nil
     }
@@ -80,7 +80,7 @@ extension AcceptorCheck {
             defer { slot = slot.next }
             next = next.drop { $0 < slot }
             guard let row = row(at: slot), row.ballot != message.ballot, next.first != slot else { continue }
-            return "promises: \(message.ballot) is promised without a word of slot \(slot), accepted at \(row.ballot)"
+            return "promises: \(message.ballot) is promised without reporting slot \(slot), accepted at \(row.ballot)"
         }
         return claim(message.chosenUpTo, votes)
     }
@@ -89,16 +89,17 @@ extension AcceptorCheck {
     private mutating func check(_ message: Acknowledgement, _ votes: Votes) -> String? {
         guard message.ballot > .zero, message.upTo > .none else { return nil }
         if message.ballot > promise { return "promises: accepted at \(message.ballot), and only \(promise) is synced" }
-        guard let heard, heard.ballot == message.ballot else { return nil }
-        var slot = found.ballot == message.ballot ? max(found.upTo.next, heard.first) : heard.first
+        guard let leader, leader.ballot == message.ballot else { return nil }
+        var slot = found.ballot == message.ballot ? max(found.upTo.next, leader.first) : leader.first
         while slot <= message.upTo {
             defer { slot = slot.next }
             // A slot without a row is fine if an installed snapshot covers it: a snapshot holds only chosen entries.
-            guard let row = row(at: slot) else {
-                if slot <= installedUpTo, slot <= votes.chosenUpTo { continue }
-                return "durability: slot \(slot) is acknowledged at \(message.ballot) up to \(message.upTo) before it is synced"
-            }
-            guard row.ballot == message.ballot || slot <= installedUpTo || votes.isChosen(SlottedEntry(slot: slot, entry: row)) else {
+            let isDurable =
+                row(at: slot).map {
+                    $0.ballot == message.ballot || slot <= installedUpTo || votes.isChosen(SlottedEntry(slot: slot, entry: $0))
+                }
+                ?? (slot <= installedUpTo && slot <= votes.chosenUpTo)
+            if !isDurable {
                 return "durability: slot \(slot) is acknowledged at \(message.ballot) up to \(message.upTo) before it is synced"
             }
         }

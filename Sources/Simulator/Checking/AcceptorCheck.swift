@@ -11,18 +11,18 @@ struct AcceptorCheck {
     private var chosenUpTo = Slot.none
     /// The entries that are synced in the ledger; the first is for slot 1.
     private var rows: [Entry?] = []
-    private var life: UInt64 = 0
+    private(set) var life: UInt64 = 0
     /// The table came with a snapshot that covers all slots up to here, so the ledger may lack their rows.
     private(set) var installedUpTo = Slot.none
     /// The size of everything that was ever written to the ledger.
     private(set) var content = FileCheck.Content()
 
     /// The highest ballot in any leader's message that was received, and the first slot that its leader proposed.
-    var heard: (ballot: Ballot, first: Slot)?
+    var leader: (ballot: Ballot, first: Slot)?
     /// The highest ballot for which a candidate has asked for a promise, and the highest slot from which it asked.
     var asked: (ballot: Ballot, from: Slot)?
     /// The highest ballot under which this acceptor was a candidate, and in which process.
-    var stood: (ballot: Ballot, life: UInt64)?
+    var candidacy: (ballot: Ballot, life: UInt64)?
     /// The promise whose parts are being sent, and the slots that each part has reported. Each part may be sent more than once.
     var promising: (ballot: Ballot, chosenUpTo: Slot, parts: UInt16)?
     var reported: [UInt16: [Slot]] = [:]
@@ -31,7 +31,6 @@ struct AcceptorCheck {
 
     init(node: NodeID) { self.node = node }
 
-    var currentLife: UInt64 { life }
     var lastSlot: Slot { Slot(UInt64(rows.count)) }
 
     func row(at slot: Slot) -> Entry? { slot > .none && slot <= lastSlot ? rows[Int(slot.rawValue) - 1] : nil }
@@ -95,11 +94,11 @@ struct AcceptorCheck {
         if state.entries != ledger.log.filter({ $0.slot > chosen }) {
             return "durability: what is recovered above slot \(chosen) is not what the log holds"
         }
-        if let problem = lost(ledger, above: isDamaged ? max(appliedUpTo, state.compactedUpTo) : ledger.compactedUpTo, votes) {
+        if let problem = lost(ledger, above: isDamaged ? max(appliedUpTo, state.compactedUpTo) : ledger.points.compactedUpTo, votes) {
             return problem
         }
         // The last process may have ended after its ledger had adopted a snapshot, but before it was told.
-        installed(ledger.compactedUpTo)
+        installed(ledger.points.compactedUpTo)
         // A crash may leave a write on the disk that was never reported as synced. From here on that write counts as durable.
         promise = state.promise
         // The table may know a higher chosen index than the ledger, and may lose it again, so only the ledger's counts.

@@ -1,7 +1,8 @@
-package import KeyValue
+import Commands
 import Linearizability
 package import Paxos
 import Replica
+package import ShardState
 
 /// Checks what the clients of one shard were told. Each check returns one line for each violation.
 package struct CallChecks: Sendable {
@@ -101,9 +102,8 @@ package struct CallChecks: Sendable {
     }
 
     private static func fates(_ calls: [ClientCall]) -> (acknowledged: Int, refused: Int) {
-        let acknowledged = calls.count { if case .outcome? = $0.reply { true } else { false } }
         let refused = calls.count { if case .failed(let failure)? = $0.reply { failure.isDefinite } else { false } }
-        return (acknowledged, refused)
+        return (calls.count(where: \.isAcknowledged), refused)
     }
 
     private func sequences(_ effective: [SessionCommand]) -> [String] {
@@ -152,16 +152,14 @@ package struct CallChecks: Sendable {
     }
 
     private func localReads(of key: String, _ increments: [ClientCall], bound: TimeSpan) -> [String] {
-        let acknowledged = increments.compactMap { call in
-            if case .outcome? = call.reply { call.answeredAt } else { nil }
-        }
+        let acknowledged = increments.filter(\.isAcknowledged).compactMap(\.answeredAt)
         let locals = calls.filter { $0.isLocal && $0.key == key && $0.answeredAt != nil }
         var problems: [String] = []
         var earlier: [[UInt64]: [(answeredAt: Instant, value: Int64)]] = [:]
         for call in locals.sorted(by: { ($0.answeredAt ?? .zero) < ($1.answeredAt ?? .zero) }) {
             guard case .value(let text)? = call.result, let answeredAt = call.answeredAt else { continue }
             let value = text.flatMap { Int64($0) } ?? 0
-            let readAt = call.isPart || call.isPassedOn ? call.invokedAt : answeredAt
+            let readAt = call.isPart || call.isForwarded ? call.invokedAt : answeredAt
             let due = acknowledged.count { $0 < readAt - bound }
             let begun = increments.count { $0.invokedAt <= answeredAt }
             let read = "staleness: local read #\(call.number) of \(key) gives \(value)"

@@ -1,5 +1,5 @@
-package import KeyValue
 package import Paxos
+package import ShardState
 
 /// One shard's log as its replicas applied it. All replicas have to apply the same log.
 package struct ChosenLog: Sendable {
@@ -11,6 +11,8 @@ package struct ChosenLog: Sendable {
     private(set) var origin = Slot.none
 
     package init() {}
+
+    var lastSlot: Slot { Slot(UInt64(entries.count)) }
 
     /// A restored group goes on behind `origin`, without the sessions of the former one.
     mutating func restore(at origin: Slot) {

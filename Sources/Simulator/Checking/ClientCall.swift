@@ -1,7 +1,9 @@
-package import KeyValue
+package import Commands
 package import Linearizability
 package import Paxos
 package import Replica
+import Rows
+package import ShardState
 
 /// A client's request and the answer to it.
 package struct ClientCall: Sendable {
@@ -20,8 +22,8 @@ package struct ClientCall: Sendable {
     /// Part of a command for keys of several shards. Its value was read at some moment before the answer, because the answer waits for all
     /// parts.
     package var isPart = false
-    /// A local read at a witness, or at a node without a place in the group. The leader answers it, and the way back may take longer than the bound.
-    package var isPassedOn = false
+    /// A local read at a witness, or at a node that is not a member of the group. The leader answers it, and the way back may take longer than the bound.
+    package var isForwarded = false
     /// How long the written value lives, at least.
     package var lifetime: TimeSpan?
 
@@ -37,6 +39,8 @@ package struct ClientCall: Sendable {
 
     package var isRead: Bool { input == .get }
 
+    var isAcknowledged: Bool { if case .outcome? = reply { true } else { false } }
+
     /// Nil if there is no outcome, or one that the command can't have.
     var result: KeyResult? {
         guard case .outcome(let outcome)? = reply else { return nil }
@@ -47,18 +51,18 @@ package struct ClientCall: Sendable {
 extension KeyCommand {
     package func command(key: String) -> Command {
         let key = [UInt8](key.utf8)
-        func set(_ value: String, _ condition: Mutation.Condition) -> Command {
-            .mutation(.set(key: key, value: [UInt8](value.utf8), condition: condition, returnsPrevious: false))
+        func set(_ value: String, _ condition: SetString.Condition) -> Command {
+            .mutation(.write(SetString(key: key, value: [UInt8](value.utf8), condition: condition)))
         }
         switch self {
         case .get: return .query(.get(key: key))
         case .set(let value): return set(value, .always)
         case .setIfAbsent(let value): return set(value, .ifAbsent)
         case .setIfEqual(let expected, let value): return set(value, .ifEqual([UInt8](expected.utf8)))
-        case .increment(let amount): return .mutation(.increment(key: key, by: amount))
-        case .append(let value): return .mutation(.append(key: key, value: [UInt8](value.utf8)))
-        case .delete: return .mutation(.delete(keys: [key]))
-        case .deleteIfEqual(let expected): return .mutation(.deleteIfEqual(key: key, expected: [UInt8](expected.utf8)))
+        case .increment(let amount): return .mutation(.write(Increment(key: key, by: amount)))
+        case .append(let value): return .mutation(.write(Append(key: key, value: [UInt8](value.utf8))))
+        case .delete: return .mutation(.write(DeleteKeys(keys: [key])))
+        case .deleteIfEqual(let expected): return .mutation(.write(DeleteIfEqual(key: key, expected: [UInt8](expected.utf8))))
         }
     }
 
@@ -66,8 +70,8 @@ extension KeyCommand {
     package func pairCommand(key: String) -> Command? {
         let keys = [[UInt8]((key + ".1").utf8), [UInt8]((key + ".2").utf8)]
         switch self {
-        case .get: return .query(.getMany(keys: keys))
-        case .set(let value): return .mutation(.setMany(pairs: keys.map { Mutation.Pair(key: $0, value: [UInt8](value.utf8)) }))
+        case .get: return .query(.read(GetStrings(keys: keys)))
+        case .set(let value): return .mutation(.write(SetStrings(pairs: keys.map { SetStrings.Pair(key: $0, value: [UInt8](value.utf8)) })))
         case .setIfAbsent, .setIfEqual, .increment, .append, .delete, .deleteIfEqual: return nil
         }
     }
@@ -96,27 +100,22 @@ extension KeyCommand {
 }
 
 extension Mutation {
-    var incrementedKeys: [[UInt8]] {
-        switch self {
-        case .collection(let command) where command.operation == .hashIncrement || command.operation == .sortedAdd: command.keys
-        case .increment(let key, _): [key]
-        case .transaction(let transaction):
-            transaction.commands.flatMap { command -> [[UInt8]] in
-                if case .mutation(let mutation) = command { mutation.incrementedKeys } else { [] }
-            }
-        default: []
-        }
+    private var writes: [any WriteOperation] {
+        if case .write(let write) = self { [write] } else if case .transaction(let transaction) = self { transaction.writes } else { [] }
     }
 
-    var tag: String? {
-        switch self {
-        case .collection(let command) where command.operation == .hashSet || command.operation == .listPush:
-            command.items.last.map { String(decoding: $0, as: UTF8.self) }
-        case .set(_, let value, _, _), .append(_, let value, _), .setForTime(_, let value, _, _, _): String(decoding: value, as: UTF8.self)
-        case .transaction(let transaction):
-            transaction.commands.lazy.compactMap { if case .mutation(let mutation) = $0 { mutation.tag } else { nil } }.first
-        case .setMany(let pairs): pairs.first.map { String(decoding: $0.value, as: UTF8.self) }
-        default: nil
-        }
+    var incrementedKeys: [Key] { writes.filter(\.increments).map(\.firstKey) }
+
+    /// The value that it writes, which no other command writes.
+    var tag: String? { writes.lazy.compactMap(\.tag).first }
+}
+
+extension WriteOperation {
+    var increments: Bool { self is Increment || self is HashIncrement || self is SortedSetAdd }
+
+    fileprivate var tag: String? {
+        let strings = collected().strings
+        let hasTag = self is SetString || self is Append || self is HashSet || code.isCollection && name == "list push"
+        return (self is SetStrings ? strings.first : hasTag ? strings.last : nil).map { String(decoding: $0, as: UTF8.self) }
     }
 }

@@ -1,4 +1,5 @@
-import KeyValue
+import Commands
+import ShardState
 
 /// What has to hold in a shard while keys are copied to it. Clients see a violation only if a TTL is renewed at just the wrong moment.
 enum CopyCheck {

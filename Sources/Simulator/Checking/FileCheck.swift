@@ -39,10 +39,10 @@ final class FileCheck {
 
     /// A new process appends to the write-ahead log that it finds, until its own first checkpoint. It can't reuse the log earlier, because
     /// nothing on disk says how much of it the last process had copied to the database.
-    func lifeBegins() { foundBytes = disk.byteCount(of: path + "-wal") }
+    func processStarted() { foundBytes = disk.byteCount(of: path + "-wal") }
 
     /// The log grows as long as the reader stays, until writes stop at `framesMax`. It keeps that size for a while.
-    func readerComes(framesMax: Int) { foundBytes = max(foundBytes, Self.logHeaderBytes + framesMax * Self.frameBytes) }
+    func readerOpened(framesMax: Int) { foundBytes = max(foundBytes, Self.logHeaderBytes + framesMax * Self.frameBytes) }
 
     /// Checks the log's size after a piece of work; `bytesBefore` is what had been written to logs before it. A checkpoint is due once the
     /// log has `checkpointFrames` frames, and the first commit after it starts the log from the beginning. If that commit is itself large,

@@ -12,60 +12,53 @@ struct LeaseCheck {
         let granter: Voter
     }
 
-    private let lease: TimeSpan
-    /// Indexed by node.
+    private let lease = Settings().lease
     private let clocks: [NodeClock]
-    private var grants: [Grant?]
+    private var grants: [NodeID: Grant] = [:]
     /// For each node, the prepares that it has received: the candidate's ballot, and the ballot whose lease the message says was released.
-    private var heard: [[Ballot: Ballot]]
+    private var releases: [NodeID: [Ballot: Ballot]] = [:]
     /// For each node, a promise that it made within the lease of another ballot. A candidate's promise of its own ballot counts too.
-    private var broken: [(promise: Ballot, lease: Ballot)?]
+    private var broken: [NodeID: (promise: Ballot, lease: Ballot)] = [:]
     /// The highest ballot under which any replica has become leader.
     private var elected = Ballot.zero
     /// For each ballot, when its leader's machine had started, on the clock that continues over restarts.
     private var machineBegun: [Ballot: Int64] = [:]
 
-    init(clocks: [NodeClock], lease: TimeSpan = Settings().lease) {
-        self.clocks = clocks
-        self.lease = lease
-        grants = clocks.map { _ in nil }
-        heard = clocks.map { _ in [:] }
-        broken = clocks.map { _ in nil }
-    }
+    init(clocks: [NodeClock]) { self.clocks = clocks }
 
     private func isInForce(_ grant: Grant, at now: Instant) -> Bool {
-        clocks[place(grant.ballot.node)].total(at: now) < grant.askedAt + lease.nanoseconds
+        clock(of: grant.ballot.node).total(at: now) < grant.askedAt + lease.nanoseconds
     }
 
-    private func place(_ node: NodeID) -> Int { Int(node.rawValue) - 1 }
+    private func clock(of node: NodeID) -> NodeClock { clocks[Int(node.rawValue) - 1] }
 
     // MARK: Granters
 
     mutating func record(_ message: Message, at node: NodeID) {
-        if case .prepare(let message) = message, let released = message.released { heard[place(node)][message.ballot] = released }
+        if case .prepare(let message) = message, let released = message.released { releases[node, default: [:]][message.ballot] = released }
     }
 
     /// The promise is in force from here on, but no message tells of it before it is synced.
     mutating func writes(_ promise: Ballot, at node: NodeID, _ now: Instant) {
-        // An earlier process may have begun to write the same promise and ended before it told anybody.
-        if broken[place(node)]?.promise == promise { broken[place(node)] = nil }
-        guard let grant = grants[place(node)], grant.ballot < promise, isInForce(grant, at: now) else { return }
-        broken[place(node)] = (promise, grant.ballot)
+        // An earlier process may have begun to write the same promise and ended before it sent it.
+        if broken[node]?.promise == promise { broken[node] = nil }
+        guard let grant = grants[node], grant.ballot < promise, isInForce(grant, at: now) else { return }
+        broken[node] = (promise, grant.ballot)
     }
 
     /// Checks a message of a granter: it must not promise another ballot while its grant is in force.
-    mutating func says(_ message: Message, by granter: Voter) -> String? {
+    mutating func sends(_ message: Message, by granter: Voter) -> String? {
         let node = granter.node
         switch message {
         case .heartbeatReply(let message):
-            let known = grants[place(node)]
+            let known = grants[node]
             let grant = Grant(
                 ballot: message.ballot, askedAt: machineBegun[message.ballot, default: 0] + message.sentAt.nanoseconds, granter: granter)
             if known.map({ $0.ballot < grant.ballot || ($0.ballot == grant.ballot && $0.askedAt < grant.askedAt) }) ?? true {
-                grants[place(node)] = grant
+                grants[node] = grant
             }
             return nil
-        case .promise(let message): return promises(message.ballot, releasing: heard[place(node)][message.ballot], node)
+        case .promise(let message): return promises(message.ballot, releasing: releases[node]?[message.ballot], node)
         case .prepare(let message): return promises(message.ballot, releasing: message.released, node)
         default: return nil
         }
@@ -73,19 +66,19 @@ struct LeaseCheck {
 
     /// A node has answered a heartbeat of another one for this group. That renews the last grant, if that node has got it.
     mutating func renews(at node: NodeID, for holder: NodeID, askedAt: Instant) {
-        guard let known = grants[place(node)], known.ballot.node == holder else { return }
+        guard let known = grants[node], known.ballot.node == holder else { return }
         let askedAt = max(known.askedAt, machineBegun[known.ballot, default: 0] + askedAt.nanoseconds)
-        grants[place(node)] = Grant(ballot: known.ballot, askedAt: askedAt, granter: known.granter)
+        grants[node] = Grant(ballot: known.ballot, askedAt: askedAt, granter: known.granter)
     }
 
     private mutating func promises(_ ballot: Ballot, releasing released: Ballot?, _ node: NodeID) -> String? {
-        guard let message = broken[place(node)], message.promise == ballot else { return nil }
+        guard let message = broken[node], message.promise == ballot else { return nil }
         guard message.lease == released else {
             return "leases: \(node) promises \(ballot) within the lease that it granted to \(message.lease)"
         }
         // A released lease stays released.
-        broken[place(node)] = nil
-        if grants[place(node)]?.ballot == released { grants[place(node)] = nil }
+        broken[node] = nil
+        if grants[node]?.ballot == released { grants[node] = nil }
         return nil
     }
 
@@ -93,14 +86,14 @@ struct LeaseCheck {
 
     mutating func leads(_ ballot: Ballot) {
         elected = max(elected, ballot)
-        machineBegun[ballot] = clocks[place(ballot.node)].begun
+        machineBegun[ballot] = clock(of: ballot.node).begun
     }
 
     /// Checks a leader that relies on its lease, under this configuration.
     func holds(_ ballot: Ballot, _ configuration: Configuration?, at now: Instant) -> String? {
         if elected > ballot { return "leases: \(ballot.node) holds one under \(ballot), and \(elected) leads" }
-        let granters = grants.count { grant in
-            guard let grant, grant.ballot == ballot, grant.granter.node != ballot.node, isInForce(grant, at: now) else { return false }
+        let granters = grants.values.count { grant in
+            guard grant.ballot == ballot, grant.granter.node != ballot.node, isInForce(grant, at: now) else { return false }
             return configuration?.names(grant.granter) ?? false
         }
         if let configuration, granters + 1 >= configuration.majority { return nil }

@@ -1,4 +1,3 @@
-import Gateway
 import Paxos
 import Replica
 
@@ -16,7 +15,7 @@ struct LoadCheck {
         entryBytesMax = limits.gateway == SimulationLimits().gateway ? 16 << 10 : limits.messageBytesMax
     }
 
-    /// Holds at the end of each turn.
+    /// Holds at the end of each event loop iteration.
     func problem(_ load: ShardLoad) -> String? {
         var problem: String?
         func bound(_ name: StaticString, _ number: Int, _ max: Int) {
@@ -40,8 +39,8 @@ struct LoadCheck {
         // A follower learns a little later than its leader which slots are chosen.
         bound("open slots", group.open, 2 * limits.alpha + run)
         bound("slots proposed and not chosen", group.unchosen, limits.alpha)
-        bound("runs before their turn", group.earlyRuns, limits.alpha)
-        bound("bytes before their turn", group.earlyBytes, limits.flightBytesMax)
+        bound("runs out of order", group.earlyRuns, limits.alpha)
+        bound("bytes out of order", group.earlyBytes, limits.flightBytesMax)
         // A leader stops at the bound, and may have to recover as much again. A replica whose table lags accepts twice as much. What one
         // leader has left open stays in memory beside what the next leaders send.
         bound("bytes of the log in memory", group.logBytes, 6 * limits.heldBytesMax + limits.flightBytesMax + message)
@@ -57,11 +56,11 @@ struct LoadCheck {
             ("proposals", load.proposals), ("bytes of proposals", load.proposalBytes), ("reads", load.reads),
             ("reads of the ledger", load.ledgerReads), ("writes of clients", load.writes), ("reads of clients", load.queries),
             ("local reads", load.localReads), ("handovers", load.handovers), ("messages to itself", load.loopback),
-            ("entries not applied", group.unapplied), ("slots not chosen", group.unchosen), ("runs before their turn", group.earlyRuns),
-            ("bytes before their turn", group.earlyBytes), ("bytes on the way to a peer", group.flightBytes),
+            ("entries not applied", group.unapplied), ("slots not chosen", group.unchosen), ("runs out of order", group.earlyRuns),
+            ("bytes out of order", group.earlyBytes), ("bytes on the way to a peer", group.flightBytes),
             ("pending claims", group.pendingClaims),
         ].filter { $0.1 != 0 }
         if left.isEmpty { return nil }
-        return "bounds: nobody waits for anything, and there are " + left.map { "\($0.1) \($0.0)" }.joined(separator: ", ")
+        return "bounds: no request is open, and there are " + left.map { "\($0.1) \($0.0)" }.joined(separator: ", ")
     }
 }

@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Linearizability
 import Paxos
+import ShardState
 
 /// Applies a log to a table in memory, as far as the log is known.
 struct LogReplay: Sendable {
@@ -38,9 +39,9 @@ struct LogReplay: Sendable {
     /// The table after `slot`, which must not be above `upTo`.
     func reference(through slot: Slot, _ entries: [Entry?]) throws -> ReferenceTable {
         if slot == upTo { return table }
-        let place = Int(slot.rawValue) / Self.snapshotInterval
-        var reference = snapshots[place]
-        for index in place * Self.snapshotInterval..<Int(slot.rawValue) {
+        let snapshot = Int(slot.rawValue) / Self.snapshotInterval
+        var reference = snapshots[snapshot]
+        for index in snapshot * Self.snapshotInterval..<Int(slot.rawValue) {
             if let entry = entries[index] { _ = try Self.apply(entry, at: Slot(UInt64(index + 1)), to: &reference) }
             if index + 1 == origin.rawValue { reference.forgetSessions() }
         }
@@ -65,12 +66,10 @@ extension Mutation {
     /// operation and its key.
     var effectName: String? {
         switch self {
-        case .increment(let key, _): "increment of " + String(decoding: key, as: UTF8.self)
-        case .collection(let command) where command.operation == .hashIncrement || command.operation == .sortedAdd:
-            "increment of " + String(decoding: command.keys[0], as: UTF8.self)
-        case .delete(let keys) where keys.count == 1: "delete of " + String(decoding: keys[0], as: UTF8.self)
-        case .deleteIfEqual(let key, let expected):
-            "delete of \(String(decoding: key, as: UTF8.self)) if \(String(decoding: expected, as: UTF8.self))"
+        case .write(let write) where write.increments: "increment of " + String(decoding: write.firstKey, as: UTF8.self)
+        case .write(let delete as DeleteKeys) where delete.keys.count == 1: "delete of " + String(decoding: delete.keys[0], as: UTF8.self)
+        case .write(let delete as DeleteIfEqual):
+            "delete of \(String(decoding: delete.key, as: UTF8.self)) if \(String(decoding: delete.expected, as: UTF8.self))"
         case .transaction(let transaction) where transaction.reply != nil:
             transaction.commands.lazy.compactMap { if case .mutation(let mutation) = $0 { mutation.effectName } else { nil } }.first
         default: tag

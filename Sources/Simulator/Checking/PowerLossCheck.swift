@@ -6,28 +6,20 @@ import SQLite
 /// compaction up to slot *s*, a power loss at that very moment has to leave a table at *s* or above, either the one that the ledger then
 /// names or a snapshot. The check tries this on a copy of the disk.
 struct PowerLossCheck {
-    /// The ledger's values when this check last read them.
-    private(set) var compactedUpTo = Slot.none
-    private var tableGeneration: UInt64 = 0
-
-    /// A process starts without the table for which the ledger was compacted, because that table was damaged. There is nothing new to
-    /// check.
-    mutating func beginsWithoutTable(_ points: LedgerPoints) {
-        compactedUpTo = points.compactedUpTo
-        tableGeneration = points.tableGeneration
-    }
+    /// The ledger's values when this check last read them. Set them if a process starts without the table for which the ledger was compacted:
+    /// that table was damaged, and there is nothing new to check.
+    var points = LedgerPoints()
 
     /// Runs after each piece of work on the ledger. It draws from `random` only if the ledger's values have changed.
     mutating func problem(_ simulation: Simulation, _ ordinal: Int, _ disk: SimulatedDisk, vfs: String, random: () -> UInt64) throws
         -> String?
     {
         let ledger = try LedgerPoints(path: simulation.ledgerPath(ofShard: ordinal), vfs: vfs)
-        guard ledger.compactedUpTo != compactedUpTo || ledger.tableGeneration != tableGeneration else { return nil }
-        compactedUpTo = ledger.compactedUpTo
-        tableGeneration = ledger.tableGeneration
-        guard compactedUpTo > .none else { return nil }
+        guard ledger != points else { return nil }
+        points = ledger
+        guard points.compactedUpTo > .none else { return nil }
         // A process that finds its table to be wrong gives it up, and ends. The next one makes the table that the ledger names.
-        let path = simulation.tablePath(ofShard: ordinal, generation: tableGeneration)
+        let path = simulation.tablePath(ofShard: ordinal, generation: points.tableGeneration)
         guard (try? Connection(path: path, access: .readOnly, busyTimeout: 0, vfs: vfs)) != nil else { return nil }
         return try Self.problemWithoutPower(simulation, ordinal, disk, seed: random())
     }
@@ -56,9 +48,11 @@ struct PowerLossCheck {
 }
 
 /// How far a ledger is compacted, and which table it names.
-struct LedgerPoints {
-    let compactedUpTo: Slot
-    let tableGeneration: UInt64
+struct LedgerPoints: Equatable {
+    private(set) var compactedUpTo = Slot.none
+    private(set) var tableGeneration: UInt64 = 0
+
+    init() {}
 
     init(path: String, vfs: String) throws {
         try self.init(Connection(path: path, access: .readOnly, busyTimeout: 0, vfs: vfs))

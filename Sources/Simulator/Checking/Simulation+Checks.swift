@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Sharding
 
 /// The checks at the end of every run. What has to hold all the time is checked where it happens.
@@ -18,18 +20,17 @@ extension Simulation {
                 clockErrorPerMille: clocksKeptBoundSince == .zero ? 20 : 310)
             problems += calls.linearizability()
             problems += expiryProblems(ofShard: ordinal)
-            problems += queues[ordinal].problems(try? chosen[ordinal].reference(through: Slot(UInt64(chosen[ordinal].entries.count))))
+            problems += queues[ordinal].problems(try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot))
             checkFilesAtEnd(ofShard: ordinal)
             for problem in problems { fail("\(problem) [\(shard)]") }
         }
         checkLevels()
     }
 
-    /// Nobody has written for longer than any value lives. By a time that was ahead once, it lives longer.
+    /// Every TTL has run out since the last write, unless the group's time was once ahead.
     private func expiryProblems(ofShard ordinal: Int) -> [String] {
         guard !options.changesMembers && !options.isWholeNode || clocksAreRightUntil == .distantFuture else { return [] }
-        let last = Slot(UInt64(chosen[ordinal].entries.count))
-        guard let table = try? chosen[ordinal].reference(through: last) else { return [] }
+        guard let table = try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot) else { return [] }
         let left = table.rows.rows.filter { $0.expiresAt != nil }.map { String(decoding: $0.key, as: UTF8.self) }
         return left.isEmpty ? [] : ["expiry: \(left.joined(separator: ", ")) has not been deleted"]
     }
@@ -37,7 +38,7 @@ extension Simulation {
     /// While a node still runs a former release, no entry may raise the feature level beyond it, because that node could not apply what follows.
     /// A whole node without a replica applies nothing of the shard.
     func levelProblem(_ entries: [SlottedEntry], shard ordinal: Int) -> String? {
-        guard let old = nodes.first(where: { !$0.isUpgraded && (!options.isWholeNode || hasPlace($0, shard: ordinal)) }) else { return nil }
+        guard let old = nodes.first(where: { !$0.isUpgraded && (!options.isWholeNode || isMember($0, shard: ordinal)) }) else { return nil }
         for row in entries {
             if case .settings(let settings) = row.entry.content, settings.level > old.supportedLevel {
                 return
@@ -61,7 +62,7 @@ extension Simulation {
     func sizeProblem(_ message: ServiceMessage, to receiver: NodeID, shard ordinal: Int) -> String? {
         guard case .outcome(_, _, let outcome) = message, plan?.hasMoves == false, formerLevel == nil,
             outcome.byteCount > limits.messageBytesMax,
-            isWitness(node(receiver), shard: ordinal) || !hasPlace(node(receiver), shard: ordinal)
+            isWitness(node(receiver), shard: ordinal) || !isMember(node(receiver), shard: ordinal)
         else { return nil }
         return "bounds: an outcome for \(receiver) has \(outcome.byteCount) bytes, and a message carries \(limits.messageBytesMax)"
     }
@@ -71,8 +72,8 @@ extension Simulation {
         for node in nodes {
             for shard in node.life?.replicas ?? [] {
                 let report = shard.server.report
-                guard hasPlace(node, shard: shard.ordinal), report.level != .newest || report.alpha != limits.group.alpha else { continue }
-                fail("levels: every node is upgraded, and \(shard.place) stays at level \(report.level), α \(report.alpha)")
+                guard isMember(node, shard: shard.ordinal), report.level != .newest || report.alpha != limits.group.alpha else { continue }
+                fail("levels: every node is upgraded, and \(shard.label) stays at level \(report.level), α \(report.alpha)")
             }
         }
     }

@@ -1,7 +1,5 @@
 import FaultVFS
-import Linearizability
 import Paxos
-import Replica
 import Sharding
 
 /// Checks, at the moment of each acknowledgement, that the write is durable.
@@ -11,22 +9,22 @@ extension Simulation {
         guard !call.isLocal, let name = call.effectName, let ordinal = cluster.ordinal(owning: [UInt8](call.key.utf8)) else { return }
         acknowledged[name, default: 0] += 1
         let count = acknowledged[name] ?? 0
-        let places = servers(ofShard: ordinal).flatMap { shard in chosen[shard].effects(named: name).map { (shard: shard, slot: $0) } }
-        let slots = places.map(\.slot)
+        let effects = servers(ofShard: ordinal).flatMap { shard in chosen[shard].effects(named: name).map { (shard: shard, slot: $0) } }
+        let slots = effects.map(\.slot)
         guard slots.count >= count else {
             return fail("durability: #\(call.number) \(name) is acknowledged, \(count) in all, and has taken effect \(slots.count) times")
         }
         if let tag = call.input.tag, slots.count > attempts[tag] ?? 0 {
             fail("exactly once: #\(call.number) \(name) has taken effect in slots \(slots)")
         }
-        let durable = places.count { isDurable($0.slot, ofShard: $0.shard) }
+        let durable = effects.count { isDurable($0.slot, ofShard: $0.shard) }
         if durable < count { fail("durability: #\(call.number) \(name) is acknowledged, and a majority holds \(durable) of \(count)") }
     }
 
     private func isDurable(_ slot: Slot, ofShard ordinal: Int) -> Bool {
         guard let entry = chosen[ordinal].entries[Int(slot.rawValue) - 1] else { return false }
         let row = SlottedEntry(slot: slot, entry: entry)
-        // Nobody knows any more what a lost ledger held, so it counts as a holder.
+        // What a lost ledger held is unknown, so it counts as a holder.
         let holders = nodes.count { $0.acceptors[ordinal].holds(row) || $0.damage?.lost.contains(ordinal) ?? false }
         return votes[ordinal].isChosen(row) && votes[ordinal].isQuorum(holders, at: slot)
     }

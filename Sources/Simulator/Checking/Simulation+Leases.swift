@@ -24,8 +24,7 @@ extension Simulation {
         if report.holdsLease, cluster.settings.reads == .quorum {
             fail("leases: one is held, where reads ask a quorum (\(cluster.shards[ordinal].name))")
         }
-        guard areLeasesSafe else { return }
-        guard report.role == .leader, report.holdsLease else { return }
+        guard areLeasesSafe, report.role == .leader, report.holdsLease else { return }
         let governing = votes[ordinal].governing(report.chosenUpTo.next)
         guard let problem = leases[ordinal].holds(report.promised, governing, at: now) else { return }
         fail("\(problem) (\(cluster.shards[ordinal].name))")

@@ -8,13 +8,13 @@ extension Simulation {
         var lines: [String] = []
         for ordinal in cluster.shards.indices {
             for node in nodes {
-                let place = "\(node.id)/\(cluster.shards[ordinal].name)"
+                let label = "\(node.id)/\(cluster.shards[ordinal].name)"
                 guard let life = node.life else {
-                    lines.append("\(place) is down")
+                    lines.append("\(label) is down")
                     continue
                 }
                 guard let server = life.shards[ordinal].openServer else { continue }
-                lines.append("\(place)\(life.isPaused ? " (paused)" : "") \(server.report.text); \(server.load.text)")
+                lines.append("\(label)\(life.isPaused ? " (paused)" : "") \(server.report.text); \(server.load.text)")
             }
         }
         return lines.map { "\n    " + $0 }.joined()

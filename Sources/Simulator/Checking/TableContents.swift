@@ -1,6 +1,7 @@
-import KeyValue
 import Paxos
+import Rows
 import SQLite
+import ShardState
 import Storage
 
 /// The contents of a replica's table as of its last commit, read over a separate connection.
@@ -19,7 +20,7 @@ struct TableContents {
     private let rows: [Row]
     private let sessions: Sessions
     private let libraries: [FunctionLibrary]
-    /// By collection and place.
+    /// By collection and subkey.
     private let elements: [[UInt8]: [UInt8]]
     private let keyCount: UInt64
     private let largestID: UInt64
@@ -48,8 +49,7 @@ struct TableContents {
             expiresAt: row.expiresAt)
         let hash = UInt64(bitPattern: try table.integer("SELECT rows_hash FROM state") ?? 0) &- old &+ new
         let transaction = try table.begin()
-        try table.execute(
-            "UPDATE key_values SET created_slot = \(slot), checksum = \(Int64(bitPattern: new)) WHERE id = \(row.id)")
+        try table.execute("UPDATE key_values SET created_slot = \(slot), checksum = \(Int64(bitPattern: new)) WHERE id = \(row.id)")
         try table.execute("UPDATE state SET rows_hash = \(Int64(bitPattern: hash))")
         try transaction.commit()
         return true
@@ -61,49 +61,33 @@ struct TableContents {
     }
 
     private static func rows(_ table: borrowing Connection) throws -> [Row] {
-        let statement = try table.prepare(
-            "SELECT id, key, value, created_slot, modified_slot, expires_at, kind FROM key_values ORDER BY id")
-        var rows: [Row] = []
-        while try statement.step() {
-            rows.append(
-                Row(
-                    id: statement.unsigned(0), key: statement.bytes(1), value: statement.bytes(2), kind: statement.integer(6),
-                    createdSlot: statement.unsigned(3),
-                    modifiedSlot: statement.unsigned(4), expiresAt: statement.optional(5)))
+        try table.rows("SELECT id, key, value, created_slot, modified_slot, expires_at, kind FROM key_values ORDER BY id") {
+            Row(
+                id: $0.unsigned(0), key: $0.bytes(1), value: $0.bytes(2), kind: $0.integer(6), createdSlot: $0.unsigned(3),
+                modifiedSlot: $0.unsigned(4), expiresAt: $0.optional(5))
         }
-        return rows
     }
 
     private static func sessions(_ table: borrowing Connection) throws -> Sessions {
-        let statement = try table.prepare("SELECT session, time_to_live, last_stamp, answered_below, results FROM sessions")
-        var records: [SessionRecord] = []
-        while try statement.step() {
-            records.append(
-                SessionRecord(
-                    id: SessionID(rawValue: statement.unsigned(0)), timeToLive: statement.unsigned(1), lastStamp: statement.unsigned(2),
-                    answeredBelow: statement.unsigned(3), results: statement.bytes(4)))
+        let records = try table.rows("SELECT session, time_to_live, last_stamp, answered_below, results FROM sessions") {
+            SessionRecord(
+                id: SessionID(rawValue: $0.unsigned(0)), timeToLive: $0.unsigned(1), lastStamp: $0.unsigned(2),
+                answeredBelow: $0.unsigned(3), results: $0.bytes(4))
         }
         return try Sessions(records: records)
     }
 
     private static func elements(_ table: borrowing Connection) throws -> [[UInt8]: [UInt8]] {
-        let statement = try table.prepare(
-            "SELECT collection, place, value FROM elements WHERE collection NOT IN (SELECT collection FROM removed_collections)")
-        var elements: [[UInt8]: [UInt8]] = [:]
-        while try statement.step() { elements[Self.key(statement.unsigned(0), statement.bytes(1))] = statement.bytes(2) }
-        return elements
+        let sql = "SELECT collection, place, value FROM elements WHERE collection NOT IN (SELECT collection FROM removed_collections)"
+        return Dictionary(try table.rows(sql) { (key($0.unsigned(0), $0.bytes(1)), $0.bytes(2)) }) { $1 }
     }
 
-    private static func key(_ collection: UInt64, _ place: [UInt8]) -> [UInt8] { withUnsafeBytes(of: collection) { [UInt8]($0) } + place }
+    private static func key(_ collection: UInt64, _ subkey: [UInt8]) -> [UInt8] { withUnsafeBytes(of: collection) { [UInt8]($0) } + subkey }
 
     private static func libraries(_ table: borrowing Connection) throws -> [FunctionLibrary] {
-        let statement = try table.prepare("SELECT name, source, functions FROM function_libraries ORDER BY name")
-        var libraries: [FunctionLibrary] = []
-        while try statement.step() {
-            let functions = try FunctionLibrary(bytes: statement.bytes(2)).functions
-            libraries.append(FunctionLibrary(name: statement.bytes(0), source: statement.bytes(1), functions: functions))
+        try table.rows("SELECT name, source, functions FROM function_libraries ORDER BY name") {
+            FunctionLibrary(name: $0.bytes(0), source: $0.bytes(1), functions: try FunctionLibrary(bytes: $0.bytes(2)).functions)
         }
-        return libraries
     }
 
     var content: FileCheck.Content {
@@ -120,8 +104,7 @@ struct TableContents {
         let expected = reference.rows.rows.map {
             Row(
                 id: $0.id, key: $0.key, value: $0.value, kind: Int64($0.kind?.rawValue ?? 0), createdSlot: $0.createdSlot,
-                modifiedSlot: $0.modifiedSlot,
-                expiresAt: $0.expiresAt)
+                modifiedSlot: $0.modifiedSlot, expiresAt: $0.expiresAt)
         }
         if rows != expected {
             let different = zip(rows, expected).first { $0 != $1 }
@@ -130,7 +113,7 @@ struct TableContents {
                     + (different.map { ": \($0) ought to be \($1)" } ?? ""))
         }
         var expectedElements: [[UInt8]: [UInt8]] = [:]
-        for (collection, element) in reference.rows.allElements { expectedElements[Self.key(collection, element.place)] = element.value }
+        for (collection, element) in reference.rows.allElements { expectedElements[Self.key(collection, element.subkey)] = element.value }
         if elements != expectedElements {
             problems.append("tables: \(elements.count) elements at slot \(appliedUpTo) are not the reference's \(expectedElements.count)")
         }

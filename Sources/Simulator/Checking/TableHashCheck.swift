@@ -1,6 +1,7 @@
-import KeyValue
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Storage
 
 /// Compares the table hashes that one shard's replicas report with those of a table in memory that results from the log. At equal slots all
@@ -41,8 +42,7 @@ extension ReferenceTable {
         let rowsHash = rows.rows.reduce(UInt64(0)) { sum, row in
             let checksum = RowChecksum.of(
                 id: row.id, key: row.key, value: row.value, kind: Int64(row.kind?.rawValue ?? 0), createdSlot: row.createdSlot,
-                modifiedSlot: row.modifiedSlot,
-                expiresAt: row.expiresAt)
+                modifiedSlot: row.modifiedSlot, expiresAt: row.expiresAt)
             return sum &+ checksum
         }
         return RowChecksum.of(machine, over: rowsHash)

@@ -16,15 +16,15 @@ struct Votes {
         var voters: [Voter] = []
     }
 
-    private struct Place {
+    private struct SlotVotes {
         /// One proposal for each ballot.
         var proposals: [Proposal] = []
         /// The chosen value, at the lowest ballot at which it was chosen.
         var chosen: Entry?
     }
 
-    /// The first place is for slot 1.
-    private var places: [Place] = []
+    /// The first one is for slot 1.
+    private var slots: [SlotVotes] = []
     /// The genesis configuration and all that were chosen since, in ascending order of slots.
     private(set) var configurations: [ChosenConfiguration] = []
     private let alpha: Int
@@ -37,14 +37,14 @@ struct Votes {
 
     /// A new group begins behind `origin`, with what the former one had chosen up to there.
     mutating func restore(at origin: Slot) {
-        places = places.prefix(Int(origin.rawValue)).map { Place(chosen: $0.chosen) }
+        slots = slots.prefix(Int(origin.rawValue)).map { SlotVotes(chosen: $0.chosen) }
         (configurations, promisers, chosenUpTo) = ([], [:], origin)
     }
 
     func isChosen(_ row: SlottedEntry) -> Bool { chosen(at: row.slot)?.hasValue(of: row.entry) ?? false }
 
     func chosen(at slot: Slot) -> Entry? {
-        slot > .none && slot.rawValue <= UInt64(places.count) ? places[Int(slot.rawValue) - 1].chosen : nil
+        slot > .none && slot.rawValue <= UInt64(slots.count) ? slots[Int(slot.rawValue) - 1].chosen : nil
     }
 
     // MARK: Configurations
@@ -63,13 +63,13 @@ struct Votes {
         configurations.last { $0.slot == .none || $0.slot.advanced(by: alpha) <= slot }?.configuration
     }
 
+    /// Whether the newest chosen configuration names this voter.
+    func isVoter(_ voter: Voter) -> Bool { configurations.last?.configuration.names(voter) ?? false }
+
     /// Whether `count` voters are a majority in the slot's configuration.
     func isQuorum(_ count: Int, at slot: Slot) -> Bool { governing(slot).map { count >= $0.majority } ?? false }
 
-    private func isQuorum(_ voters: [Voter], at slot: Slot) -> Bool {
-        guard let configuration = governing(slot) else { return false }
-        return voters.count { configuration.names($0) } >= configuration.majority
-    }
+    private func isQuorum(_ voters: [Voter], at slot: Slot) -> Bool { governing(slot)?.isQuorum(voters) ?? false }
 
     /// Adds a chosen configuration. Nothing may be chosen yet beyond Lamport's window of α slots: those slots are governed by a
     /// configuration that was not known before.
@@ -78,7 +78,7 @@ struct Votes {
         if let newest = configurations.last, newest.slot >= slot { return nil }
         configurations.append(ChosenConfiguration(slot: slot, configuration: configuration))
         let first = index + alpha
-        guard first < places.count, let early = places[first...].firstIndex(where: { $0.chosen != nil }) else { return nil }
+        guard first < slots.count, let early = slots[first...].firstIndex(where: { $0.chosen != nil }) else { return nil }
         return "window: slot \(early + 1) was chosen under another configuration than that of slot \(slot)"
     }
 
@@ -91,20 +91,17 @@ struct Votes {
 
     /// A candidate promises its own ballot too.
     mutating func prepares(_ ballot: Ballot, from slot: Slot, by voter: Voter) {
-        if let known = promisers[ballot] {
-            promisers[ballot] = (known.voters, max(known.from, slot))
-        } else {
-            promisers[ballot] = ([voter], slot)
-        }
+        let known = promisers[ballot] ?? (voters: [voter], from: slot)
+        promisers[ballot] = (known.voters, max(known.from, slot))
     }
 
     func leads(_ ballot: Ballot) -> String? {
         guard let (voters, from) = promisers[ballot] else {
-            // The only voter has nobody to ask.
+            // The only voter has no peer to ask.
             let isAlone = open(from: chosenUpTo.next).allSatisfy { $0.majority == 1 }
             return isAlone ? nil : "elections: \(ballot) leads, and has asked for no promise"
         }
-        for configuration in open(from: from) where voters.count(where: { configuration.names($0) }) < configuration.majority {
+        for configuration in open(from: from) where !configuration.isQuorum(voters) {
             return
                 "elections: \(ballot) leads from slot \(from) on, and of configuration \(configuration.number) only \(voters) have promised it"
         }
@@ -126,10 +123,10 @@ struct Votes {
             return "window: slot \(row.slot) is proposed, and what is chosen ends at slot \(chosenUpTo)"
         }
         let index = index(of: row.slot)
-        if let known = places[index].proposals.first(where: { $0.entry.ballot == row.entry.ballot })?.entry {
+        if let known = slots[index].proposals.first(where: { $0.entry.ballot == row.entry.ballot })?.entry {
             return known == row.entry ? nil : "agreement: ballot \(known.ballot) proposes \(known) and \(row.entry) for slot \(row.slot)"
         }
-        places[index].proposals.append(Proposal(entry: row.entry))
+        slots[index].proposals.append(Proposal(entry: row.entry))
         return conflict(at: index)
     }
 
@@ -137,21 +134,21 @@ struct Votes {
     mutating func accepted(_ row: SlottedEntry, by voter: Voter) -> String? {
         if let problem = proposed(row) { return problem }
         let index = index(of: row.slot)
-        guard let proposal = places[index].proposals.firstIndex(where: { $0.entry.ballot == row.entry.ballot }),
-            !places[index].proposals[proposal].voters.contains(voter)
+        guard let proposal = slots[index].proposals.firstIndex(where: { $0.entry.ballot == row.entry.ballot }),
+            !slots[index].proposals[proposal].voters.contains(voter)
         else { return nil }
-        places[index].proposals[proposal].voters.append(voter)
-        guard isQuorum(places[index].proposals[proposal].voters, at: row.slot) else { return nil }
-        if let chosen = places[index].chosen {
+        slots[index].proposals[proposal].voters.append(voter)
+        guard isQuorum(slots[index].proposals[proposal].voters, at: row.slot) else { return nil }
+        if let chosen = slots[index].chosen {
             guard chosen.hasValue(of: row.entry) else { return "agreement: slot \(row.slot) is chosen twice: \(chosen) and \(row.entry)" }
             if chosen.ballot <= row.entry.ballot { return nil }
         }
-        places[index].chosen = row.entry
-        return movesOn() ?? conflict(at: index)
+        slots[index].chosen = row.entry
+        return advanceChosenPrefix() ?? conflict(at: index)
     }
 
-    private mutating func movesOn() -> String? {
-        while chosenUpTo.rawValue < UInt64(places.count), let chosen = places[Int(chosenUpTo.rawValue)].chosen {
+    private mutating func advanceChosenPrefix() -> String? {
+        while chosenUpTo.rawValue < UInt64(slots.count), let chosen = slots[Int(chosenUpTo.rawValue)].chosen {
             chosenUpTo = chosenUpTo.next
             guard case .configuration(let configuration) = chosen.content else { continue }
             if let problem = add(configuration, chosenAt: Int(chosenUpTo.rawValue) - 1) { return problem }
@@ -161,8 +158,8 @@ struct Votes {
 
     /// Every proposal at a higher ballot must have the chosen value (§2.2, P2b), even one made before the value was chosen.
     private func conflict(at index: Int) -> String? {
-        guard let chosen = places[index].chosen else { return nil }
-        for proposal in places[index].proposals where proposal.entry.ballot > chosen.ballot && !proposal.entry.hasValue(of: chosen) {
+        guard let chosen = slots[index].chosen else { return nil }
+        for proposal in slots[index].proposals where proposal.entry.ballot > chosen.ballot && !proposal.entry.hasValue(of: chosen) {
             return "agreement: slot \(index + 1) is chosen as \(chosen), and a higher ballot proposes \(proposal.entry)"
         }
         return nil
@@ -170,7 +167,7 @@ struct Votes {
 
     private mutating func index(of slot: Slot) -> Int {
         let index = Int(slot.rawValue) - 1
-        while places.count <= index { places.append(Place()) }
+        while slots.count <= index { slots.append(SlotVotes()) }
         return index
     }
 }
@@ -179,6 +176,7 @@ extension Configuration {
     /// The size of a majority, computed here because the production code's own `quorum` is under test.
     var majority: Int { members.count(where: \.isVoter) / 2 + 1 }
 
+    func isQuorum(_ voters: [Voter]) -> Bool { voters.count(where: names) >= majority }
     func names(_ voter: Voter) -> Bool { member(voter.node).map { $0.isVoter && $0.incarnation == voter.incarnation } ?? false }
 }
 

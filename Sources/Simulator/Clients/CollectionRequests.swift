@@ -1,33 +1,25 @@
-import KeyValue
+import Commands
 import Linearizability
-import Replica
+import RESP
+import Rows
+import ShardState
 
 /// Commands for one value that is an element of a collection. Beside it are others, so that the collection has more than one.
 extension KeyCommand {
-    var isRead: Bool { self == .get }
 
-    private static let name = [UInt8]("the one".utf8)
+    private static let name: String = "the one"
 
     func command(key: [UInt8], _ kind: Collection.Kind) -> Command {
-        func query(_ operation: CollectionCommand.Operation, numbers: [Int64] = [], items: [[UInt8]] = [Self.name]) -> Command {
-            .query(.collection(CollectionCommand(operation, [key], numbers: numbers, items: items)))
-        }
-        func mutation(_ operation: CollectionCommand.Operation, numbers: [Int64] = [], items: [[UInt8]] = [Self.name]) -> Command {
-            .mutation(.collection(CollectionCommand(operation, [key], numbers: numbers, items: items)))
-        }
         switch (self, kind) {
-        case (.get, .hash): return query(.hashGet)
-        case (.get, .sortedSet): return query(.sortedScores)
-        case (.get, _): return query(.listRange, numbers: [0, -1], items: [])
-        case (.set(let tag), _):
-            let value = [UInt8](tag.utf8)
-            return mutation(.hashSet, items: [value, [], Self.name, value])
-        case (.increment(let amount), .hash): return mutation(.hashIncrement, numbers: [amount])
-        case (.increment(let amount), _):
-            return mutation(.sortedAdd, numbers: [SortedSetAddition.increments.rawValue, Score(Double(amount)).operand])
+        case (.get, .hash): return Command("HGET", key, Self.name)
+        case (.get, .sortedSet): return Command("ZSCORE", key, Self.name)
+        case (.get, _): return Command("LRANGE", key, "0", "-1")
+        case (.set(let tag), _): return Command("HSET", key, tag, "", Self.name, tag)
+        case (.increment(let amount), .hash): return Command("HINCRBY", key, Self.name, "\(amount)")
+        case (.increment(let amount), _): return Command("ZINCRBY", key, "\(amount)", Self.name)
         case (.append(let tag), _):
-            let push = mutation(.listPush, numbers: [1, 0], items: [[UInt8](tag.utf8)])
-            return .mutation(.transaction(Transaction(conditions: [], commands: [push, query(.listRange, numbers: [0, -1], items: [])])))
+            return .mutation(
+                .transaction(Transaction(conditions: [], commands: [Command("RPUSH", key, tag), Command("LRANGE", key, "0", "-1")])))
         default: return self.command(key: String(decoding: key, as: UTF8.self))
         }
     }
@@ -43,5 +35,12 @@ extension KeyCommand {
             if case .values(let values) = outcomes[1] { .integer(Int64(values.reduce(0) { $0 + ($1?.count ?? 0) })) } else { outcome }
         default: outcome
         }
+    }
+}
+
+extension Command {
+    /// The simulated clients send only requests that can be parsed.
+    init(_ name: String, _ key: Key, _ arguments: String...) {
+        do { try self.init(request: [Bytes(name.utf8), key] + arguments.map { Bytes($0.utf8) }) } catch { preconditionFailure(error.text) }
     }
 }

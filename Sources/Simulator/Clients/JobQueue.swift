@@ -1,9 +1,11 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
 import Routing
+import Rows
+import ShardState
 
-/// A list from which each job is taken once: by clients that wait for their turn, as `BLPOP` does.
+/// A list from which each job is taken once: by blocked clients, as with `BLPOP`.
 final class JobQueue {
     private enum Fate { case open, there, refused }
 
@@ -11,7 +13,7 @@ final class JobQueue {
     private let key: [UInt8]
     private var pushed: [String: Fate] = [:]
     private var taken: [String] = []
-    /// Takers that do not know what they have taken.
+    /// Pops whose outcome is unknown.
     private var openCount = 0
 
     init(_ simulation: Simulation, ofShard ordinal: Int) {
@@ -21,8 +23,7 @@ final class JobQueue {
 
     func push(_ job: String, at node: SimulatedNode) {
         pushed[job] = .open
-        let push = CollectionCommand(.listPush, [key], numbers: [1, 0], items: [[UInt8](job.utf8)])
-        let isSent = send(.mutation(.collection(push)), at: node) { [self] reply in
+        let isSent = send(Command("RPUSH", key, job), at: node) { [self] reply in
             switch reply {
             case .outcome(.integer): pushed[job] = .there
             case .failed(let failure) where !failure.isDefinite: break
@@ -34,9 +35,8 @@ final class JobQueue {
     }
 
     func take(at node: SimulatedNode) {
-        let turn = CollectionCommand(
-            .awaitTurn, [key], numbers: [simulation.now.nanoseconds / 1_000, Int64(Collection.Kind.list.rawValue)])
-        _ = send(.query(.collection(turn)), at: node) { [self] reply in
+        let wait = AwaitElements(keys: [key], arrival: simulation.now.nanoseconds / 1_000, awaited: .elements(.list))
+        _ = send(.query(.read(wait)), at: node) { [self] reply in
             // The answer takes a while to reach the client.
             if reply == .outcome(.integer(1)) { simulation.after(.milliseconds(1)) { [self] in pop(at: node) } }
         }
@@ -44,8 +44,7 @@ final class JobQueue {
 
     private func pop(at node: SimulatedNode) {
         openCount += 1
-        let pop = CollectionCommand(.listPop, [key], numbers: [0, 1])
-        let isSent = send(.mutation(.collection(pop)), at: node) { [self] reply in
+        let isSent = send(Command("LPOP", key), at: node) { [self] reply in
             switch reply {
             case .outcome(.items(let parts)):
                 openCount -= 1
@@ -58,15 +57,17 @@ final class JobQueue {
     }
 
     private func send(_ command: Command, at node: SimulatedNode, then: @escaping (ServiceReply) -> Void) -> Bool {
-        guard let life = node.life, life.canTakeCommands, let router = life.router else { return false }
+        guard let life = node.activeLife, let router = life.router else { return false }
         life.perform { router.execute(.command(command)) { then($0) } }
         return true
     }
 
-    /// Each job has been taken once, or is still there. One that is missing was taken by somebody who does not know it.
+    /// Each job has been taken once, or is still there. One that is missing was taken by a client that got no answer.
     func problems(_ table: ReferenceTable?) -> [String] {
-        let range = CollectionCommand(.listRange, [key], numbers: [0, -1])
-        guard let table, case .values(let left)? = try? table.answer(.collection(range)) else { return ["queue: the list can't be read"] }
+        guard let table, case .query(let range) = Command("LRANGE", key, "0", "-1"), case .values(let left)? = try? table.answer(range)
+        else {
+            return ["queue: the list can't be read"]
+        }
         var counts: [String: Int] = [:]
         for job in taken + left.map({ String(decoding: $0 ?? [], as: UTF8.self) }) { counts[job, default: 0] += 1 }
         var problems = counts.filter { $0.value > 1 }.map { "queue: \($0.key) is there \($0.value) times" }

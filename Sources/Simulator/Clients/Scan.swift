@@ -1,4 +1,4 @@
-import KeyValue
+import Commands
 import Linearizability
 import Paxos
 import Replica
@@ -10,7 +10,7 @@ import Sharding
 final class Scan {
     private unowned let simulation: Simulation
     private let node: SimulatedNode
-    private let life: Int
+    private let life: UInt64
     private let pageSize: Int
     private let startedAt: Instant
     /// Keys that have to appear: they were written and acknowledged before the scan, and no client deletes them.
@@ -22,12 +22,11 @@ final class Scan {
         guard let life = node.life else { return nil }
         self.simulation = simulation
         self.node = node
-        self.life = Int(life.number)
+        self.life = life.number
         self.pageSize = pageSize
         startedAt = simulation.now
         var due: Set<String> = []
-        for call in simulation.calls {
-            guard case .outcome? = call.reply else { continue }
+        for call in simulation.calls where call.isAcknowledged {
             switch call.input {
             case .increment, .append: due.insert(call.key)
             default: break
@@ -37,7 +36,7 @@ final class Scan {
     }
 
     func next(from cursor: UInt64 = 0) {
-        guard let life = node.life, Int(life.number) == self.life, life.canTakeCommands, let router = life.router else { return }
+        guard let life = node.activeLife, life.number == self.life, let router = life.router else { return }
         life.perform { [self, unowned life] in
             router.execute(.scan(cursor: cursor, count: pageSize, pattern: nil, isLocal: false)) { [self] reply in
                 if life.isOver { return simulation.fail("answers: a page of SCAN is answered by a process that has ended") }

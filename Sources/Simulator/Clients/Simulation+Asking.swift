@@ -1,9 +1,11 @@
+import Commands
 import Hashing
-import KeyValue
 import Linearizability
 import Paxos
 import Replica
 import Routing
+import Rows
+import ShardState
 import Sharding
 
 /// A command for one key, or for a pair of keys that are always written together.
@@ -26,7 +28,7 @@ struct ClientRequest {
         if watched != nil { return "EXEC" }
         if isProcedure { return "EVAL" }
         if timeToLive != nil { return "SET PX" }
-        if let collection { return "\(collection) \(input.isRead ? "read" : "write")" }
+        if let collection { return "\(collection) \(input == .get ? "read" : "write")" }
         return switch input {
         case .get: isPair ? "MGET" : isLocal ? "GET under READONLY" : "GET"
         case .set: isPair ? "MSET" : "SET"
@@ -68,21 +70,13 @@ struct ClientRequest {
         if let collection { return .command(input.command(key: key, collection)) }
         if isProcedure { return .command(.mutation(.procedure(Procedure(requests: [[key]], keys: [key])))) }
         if let watched, let value = input.tag {
-            let set = Mutation.set(key: key, value: [UInt8](value.utf8), condition: .always, returnsPrevious: false)
-            return .command(
-                .mutation(.transaction(Transaction(conditions: [watched], commands: [.mutation(set), .query(.get(key: key))]))))
+            let commands: [Command] = [.mutation(.write(SetString(key: key, value: Bytes(value.utf8)))), .query(.get(key: key))]
+            return .command(.mutation(.transaction(Transaction(conditions: [watched], commands: commands))))
         }
         if let timeToLive, let value = input.tag {
-            return .command(
-                .mutation(
-                    .setForTime(
-                        key: key, value: [UInt8](value.utf8), condition: .always, returnsPrevious: false, .milliseconds(timeToLive))))
+            return .command(.mutation(.write(SetString(key: key, value: Bytes(value.utf8), timeToLive: .milliseconds(timeToLive)))))
         }
-        return plainRequest
-    }
-
-    private var plainRequest: ServiceRequest {
-        let command = (isPair ? input.pairCommand(key: key) : nil) ?? input.command(key: key)
+        let command = (isPair ? input.pairCommand(key: self.key) : nil) ?? input.command(key: self.key)
         if isLocal, case .query(let query) = command { return .localQuery(query) }
         return .command(command)
     }
@@ -92,7 +86,7 @@ extension Simulation {
     /// Sends a request to a node, through its router. Returns the number of the call, or nil if the node's process can't take commands now.
     @discardableResult
     func ask(_ request: ClientRequest, at node: SimulatedNode, then: ((ServiceReply) -> Void)? = nil) -> Int? {
-        guard let life = node.life, life.canTakeCommands, let router = life.anyRouter else { return nil }
+        guard let life = node.activeLife, let router = life.anyRouter else { return nil }
         let isStale = life.router == nil
         let number = calls.count
         append(request.input, request.key, isLocal: request.isLocal, at: node, life)
@@ -116,7 +110,7 @@ extension Simulation {
 
     /// Reads a key's value, and which command wrote it. Calls `then` only if there is an answer. Returns false if nothing could be asked.
     func watch(_ key: String, at node: SimulatedNode, then: @escaping (WatchedKey, String?) -> Void) -> Bool {
-        guard let life = node.life, life.canTakeCommands, let router = life.router else { return false }
+        guard let life = node.activeLife, let router = life.router else { return false }
         let name = [UInt8](key.utf8)
         let reads = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: [name])), .query(.get(key: name))])
         life.perform { [unowned self] in
@@ -124,7 +118,7 @@ extension Simulation {
                 guard case .outcome(.transaction(let outcomes?)) = reply, outcomes.count == 2, case .integers(let slots) = outcomes[0],
                     case .value(let value) = outcomes[1], let slot = slots.first
                 else { return self.after(.milliseconds(50)) { then(WatchedKey(key: name, modifiedSlot: 0), nil) } }
-                // The client hears of it only later, and not within the node's own work.
+                // The client gets the reply only later, and not within the node's own work.
                 self.after(.milliseconds(1)) {
                     then(WatchedKey(key: name, modifiedSlot: UInt64(slot ?? 0)), value.map { String(decoding: $0, as: UTF8.self) })
                 }
@@ -134,7 +128,7 @@ extension Simulation {
     }
 
     func change(_ libraries: LibraryChange, at node: SimulatedNode) {
-        guard let life = node.life, life.canTakeCommands, let router = life.router else { return }
+        guard let life = node.activeLife, let router = life.router else { return }
         life.perform { router.execute(.command(.mutation(.changeLibraries(libraries)))) { _ in } }
     }
 
@@ -142,7 +136,7 @@ extension Simulation {
         calls.append(
             ClientCall(number: calls.count, node: node.id, boot: life.number, key: key, input: input, isLocal: isLocal, invokedAt: now))
         if isLocal, let ordinal = cluster.ordinal(owning: Array(key.utf8)) {
-            calls[calls.count - 1].isPassedOn = life.shards[ordinal].server.forwardsLocalReads
+            calls[calls.count - 1].isForwarded = life.shards[ordinal].server.forwardsLocalReads
         }
         if let tag = input.tag { attempts[tag, default: 0] += 1 }
     }

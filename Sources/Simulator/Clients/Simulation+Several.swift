@@ -1,9 +1,8 @@
-import KeyValue
+import Commands
 import Linearizability
-import Paxos
 import Replica
 import Routing
-import Sharding
+import ShardState
 
 /// One command for keys of several shards, with one key in each.
 struct SeveralRequest {
@@ -17,30 +16,30 @@ struct SeveralRequest {
 
     var input: ServiceRequest {
         let keys = keys.map { [UInt8]($0.utf8) }
-        switch kind {
-        case .read: return isLocal ? .localQuery(.getMany(keys: keys)) : .command(.query(.getMany(keys: keys)))
-        case .exist: return isLocal ? .localQuery(.exists(keys: keys)) : .command(.query(.exists(keys: keys)))
-        case .delete: return .command(.mutation(.delete(keys: keys)))
-        case .set:
-            return .command(.mutation(.setMany(pairs: zip(keys, tags).map { Mutation.Pair(key: $0, value: [UInt8]($1.utf8)) })))
+        func read(_ read: any ReadOperation) -> ServiceRequest { isLocal ? .localQuery(.read(read)) : .command(.query(.read(read))) }
+        return switch kind {
+        case .read: read(GetStrings(keys: keys))
+        case .exist: read(CountExisting(keys: keys))
+        case .delete: .command(.mutation(.write(DeleteKeys(keys: keys))))
+        case .set: .command(.mutation(.write(SetStrings(pairs: zip(keys, tags).map { SetStrings.Pair(key: $0, value: Array($1.utf8)) }))))
         }
     }
 
-    func input(at place: Int) -> KeyCommand {
+    func input(at index: Int) -> KeyCommand {
         switch kind {
         case .read, .exist: .get
         case .delete: .delete
-        case .set: .set(tags[place])
+        case .set: .set(tags[index])
         }
     }
 
     /// The part of the answer that concerns one key; nil if this can't be an answer to the command.
-    func reply(_ reply: ServiceReply, at place: Int) -> ServiceReply? {
+    func reply(_ reply: ServiceReply, at index: Int) -> ServiceReply? {
         switch (kind, reply) {
         case (.set, .failed(.crossShard)): return reply
         case (.set, _): return nil
         case (_, .failed): return reply
-        case (.read, .outcome(.values(let values))): return values.count == keys.count ? .outcome(.value(values[place])) : nil
+        case (.read, .outcome(.values(let values))): return values.count == keys.count ? .outcome(.value(values[index])) : nil
         case (.exist, .outcome(.integer(0))): return .outcome(.value(nil))
         case (.exist, .outcome(.integer(let count))):
             return 1...Int64(keys.count) ~= count ? .failed(.unavailable("a count says nothing of one key's value")) : nil
@@ -55,21 +54,21 @@ struct SeveralRequest {
 extension Simulation {
     /// Sends a request for several shards. Each part is atomic only by itself, so it is recorded as a call of its own.
     func ask(_ request: SeveralRequest, at node: SimulatedNode, then: @escaping (ServiceReply) -> Void) -> Int? {
-        guard let life = node.life, life.canTakeCommands, let router = life.router else { return nil }
+        guard let life = node.activeLife, let router = life.router else { return nil }
         let first = calls.count
-        for (place, key) in request.keys.enumerated() {
-            append(request.input(at: place), key, isLocal: request.isLocal, at: node, life)
+        for (index, key) in request.keys.enumerated() {
+            append(request.input(at: index), key, isLocal: request.isLocal, at: node, life)
             calls[calls.count - 1].isPart = true
         }
         note("\(node.id) ← #\(first) \(request.kind.rawValue) \(request.keys)\(request.isLocal ? " locally" : "")")
         life.perform { [unowned life, unowned self] in
             router.execute(request.input) { reply in
                 if life.isOver { return self.fail("answers: #\(first) is answered by a process that has ended") }
-                for place in request.keys.indices {
-                    guard let part = request.reply(reply, at: place) else {
+                for index in request.keys.indices {
+                    guard let part = request.reply(reply, at: index) else {
                         return self.fail("answers: #\(first), \(request.kind.rawValue) of several shards, is answered \(reply)")
                     }
-                    self.answered(first + place, part)
+                    self.answered(first + index, part)
                 }
                 self.tally(reply, "\(request.kind.rawValue) over shards", isLocal: request.isLocal)
                 then(reply)

@@ -1,7 +1,9 @@
-import KeyValue
+import Commands
 import Linearizability
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Sharding
 
 /// Clients that send one command after the other, and go to another node when theirs fails. In some runs clients also send bursts. Each
@@ -22,7 +24,7 @@ final class Workload {
         var random: SeededRandom
 
         init(_ simulation: Simulation, _ index: Int, at node: SimulatedNode) {
-            random = SeededRandom(seed: simulation.options.seed, .client(index, node.id))
+            random = SeededRandom(seed: simulation.options.seed, client: index, at: node.id)
         }
     }
 
@@ -43,7 +45,7 @@ final class Workload {
 
     init(_ simulation: Simulation) {
         self.simulation = simulation
-        var random = SeededRandom(seed: simulation.options.seed, .client(0, NodeID(rawValue: 0)))
+        var random = SeededRandom(seed: simulation.options.seed, client: 0, at: NodeID(rawValue: 0))
         thinkTime = random.pick([1...40, 5...200, 20...400])
         var kinds: [Kind] = [.set, .get, .increment]
         for kind in Kind.single where random.isTrue(perMille: 700) {
@@ -55,7 +57,7 @@ final class Workload {
         asksAgain = random.isTrue(perMille: 600)
         scans = random.isTrue(perMille: 500)
         let drawnLength = random.pick([0, 0, 100, 5_000])
-        // Nobody could catch up over a saturated link.
+        // No replica could catch up over a saturated link.
         valueLength = simulation.isJudgedUnderLoad ? min(drawnLength, 100) : drawnLength
         clientCounts = simulation.nodes.map { _ in 1 + random.below(3) }
     }
@@ -64,18 +66,36 @@ final class Workload {
         let most = simulation.options.omissions.clientsPerNode ?? .max
         for (node, count) in zip(simulation.nodes, clientCounts) {
             for index in 0..<min(count, most) { scheduleNext(Client(simulation, index + 4, at: node), at: node) }
-            if hasBursts, isWanted(.burst) { scheduleBurst(Client(simulation, 0, at: node), at: node) }
-            if scans, isWanted(.scan) { scheduleScan(Client(simulation, 1, at: node), at: node) }
-            if scans, isWanted(.library) { scheduleLibrary(Client(simulation, 3, at: node), at: node) }
-            if isWanted(.collection) { scheduleCollection(Client(simulation, 2_000, at: node), at: node) }
-            if isWanted(.queue) { scheduleQueue(Client(simulation, 2_001, at: node), at: node) }
-            if isWanted(.localRead) { scheduleLocalRead(Client(simulation, 2, at: node), at: node) }
+            if hasBursts { repeating(.burst, client: 0, at: node, every: 100...900, sendBurst) }
+            if scans { repeating(.scan, client: 1, at: node, every: 100...2_000, scan) }
+            if scans { repeating(.library, client: 3, at: node, every: 300...3_000, changeLibrary) }
+            repeating(.collection, client: 2_000, at: node, every: 20...400, useCollection)
+            repeating(.queue, client: 2_001, at: node, every: 50...700, useQueue)
+            repeating(.localRead, client: 2, at: node, every: 30...300, readLocally)
         }
+    }
+
+    /// Starts a client that repeats `step` every `pause` milliseconds, until the load ends. Only reads go on in lulls.
+    private func repeating(
+        _ kind: Kind, client index: Int, at node: SimulatedNode, every pause: ClosedRange<Int64>,
+        _ step: @escaping (Client, SimulatedNode) -> Void
+    ) {
+        guard isWanted(kind) else { return }
+        let client = Client(simulation, index, at: node)
+        func schedule() {
+            let wait = client.random.milliseconds(pause)
+            simulation.after(kind == .scan || kind == .localRead ? wait : outsideOfLulls(wait)) { [self] in
+                guard !isOver else { return }
+                step(client, node)
+                schedule()
+            }
+        }
+        schedule()
     }
 
     private func isWanted(_ kind: Kind) -> Bool { !simulation.options.omissions.commands.contains(kind.rawValue) }
 
-    /// Prolongs a wait that would end in a lull, in which nobody writes.
+    /// Prolongs a wait that would end in a lull, in which no client writes.
     private func outsideOfLulls(_ wait: TimeSpan) -> TimeSpan {
         guard simulation.options.hasLulls else { return wait }
         let phase = TimeSpan(nanoseconds: (simulation.now + wait).nanoseconds % Self.lullPeriod.nanoseconds)
@@ -100,7 +120,7 @@ final class Workload {
     }
 
     private func scheduleNext(_ client: Client, at node: SimulatedNode) {
-        simulation.after(client.random.span(thinkTime, unit: 1_000_000)) { [self] in
+        simulation.after(client.random.milliseconds(thinkTime)) { [self] in
             guard !isOver else { return }
             let kind = outsideOfLulls(.zero) > .zero ? .get : client.random.pick(kinds)
             guard isWanted(kind) else { return scheduleNext(client, at: node) }
@@ -115,18 +135,18 @@ final class Workload {
             case .outcome(let outcome):
                 if case .value(let bytes?) = outcome { seen[request.key] = String(decoding: bytes, as: UTF8.self) }
                 scheduleNext(client, at: node)
-            case .failed(let failure): failure.isDefinite ? goElsewhere(client) : goElsewhere(client, with: request)
+            case .failed(let failure): failure.isDefinite ? failOver(client) : failOver(client, with: request)
             }
         }
-        if let number { watch(number, at: node) { [self] in goElsewhere(client, with: request) } } else { goElsewhere(client) }
+        if let number { watch(number, at: node) { [self] in failOver(client, with: request) } } else { failOver(client) }
     }
 
-    /// Adds one to a number that only transactions write: reads it, and sets the next one if nobody has written meanwhile.
+    /// Adds one to a number that only transactions write: reads it, and sets the next one if no other client has written meanwhile.
     private func askForTransaction(_ client: Client, at node: SimulatedNode) {
         let key = "\(anyShard(client)):w0"
         var isAnswered = false
         // The process may end before.
-        simulation.after(simulation.cluster.settings.requestTimeout * 2) { [self] in if !isAnswered { goElsewhere(client) } }
+        simulation.after(simulation.cluster.settings.requestTimeout * 2) { [self] in if !isAnswered { failOver(client) } }
         let isSent = simulation.watch(key, at: node) { [self] watched, value in
             guard !isAnswered else { return }
             isAnswered = true
@@ -137,40 +157,37 @@ final class Workload {
         }
         guard !isSent else { return }
         isAnswered = true
-        goElsewhere(client)
+        failOver(client)
     }
 
     private func ask(_ request: SeveralRequest, _ client: Client, at node: SimulatedNode) {
         let number = simulation.ask(request, at: node) { [self] reply in
-            if case .outcome = reply { scheduleNext(client, at: node) } else { goElsewhere(client) }
+            if case .outcome = reply { scheduleNext(client, at: node) } else { failOver(client) }
         }
-        if let number { watch(number, at: node) { [self] in goElsewhere(client) } } else { goElsewhere(client) }
+        if let number { watch(number, at: node) { [self] in failOver(client) } } else { failOver(client) }
     }
 
     /// The command may have taken effect. Some clients send it again.
-    private func goElsewhere(_ client: Client, with request: ClientRequest) {
-        guard request.canBeRepeated, asksAgain else { return goElsewhere(client) }
-        simulation.after(client.random.span(thinkTime, unit: 1_000_000)) { [self] in
+    private func failOver(_ client: Client, with request: ClientRequest) {
+        guard request.canBeRepeated, asksAgain else { return failOver(client) }
+        simulation.after(client.random.milliseconds(thinkTime)) { [self] in
             if !isOver { ask(request, client, at: client.random.pick(simulation.nodes)) }
         }
     }
 
-    private func goElsewhere(_ client: Client) { scheduleNext(client, at: client.random.pick(simulation.nodes)) }
+    private func failOver(_ client: Client) { scheduleNext(client, at: client.random.pick(simulation.nodes)) }
 
     /// Once the node's process has ended, the client continues at another node.
-    private func watch(_ number: Int, at node: SimulatedNode, _ goOn: @escaping () -> Void) {
+    private func watch(_ number: Int, at node: SimulatedNode, _ then: @escaping () -> Void) {
         let life = node.life?.number
         simulation.after(.milliseconds(300)) { [self] in
             guard simulation.calls[number].reply == nil else { return }
-            if node.life?.number == life { watch(number, at: node, goOn) } else { goOn() }
+            if node.life?.number == life { watch(number, at: node, then) } else { then() }
         }
     }
 
     /// A new value. No two writes have the same one.
-    private func newTag() -> String {
-        tag += 1
-        return "v\(tag)" + String(repeating: ".", count: valueLength)
-    }
+    private func newTag() -> String { tagForText() + String(repeating: ".", count: valueLength) }
 
     private func anyShard(_ client: Client) -> String {
         simulation.letter(ofShard: client.random.below(simulation.cluster.shards.count))
@@ -228,76 +245,52 @@ final class Workload {
     }
 
     /// Sends pipelined sets of one key. They have to take effect in the order in which they were handed over.
-    private func scheduleBurst(_ client: Client, at node: SimulatedNode) {
-        simulation.after(outsideOfLulls(client.random.span(100...900, unit: 1_000_000))) { [self] in
-            guard !isOver else { return }
-            let key = "\(anyShard(client)):b\(node.id)"
-            for _ in 0..<(2 + client.random.below(14)) { simulation.ask(ClientRequest(input: .set(newTag()), key: key), at: node) }
-            if client.random.isTrue(perMille: 300) { simulation.ask(ClientRequest(input: .get, key: key), at: node) }
-            scheduleBurst(client, at: node)
-        }
+    private func sendBurst(_ client: Client, at node: SimulatedNode) {
+        let key = "\(anyShard(client)):b\(node.id)"
+        for _ in 0..<(2 + client.random.below(14)) { simulation.ask(ClientRequest(input: .set(newTag()), key: key), at: node) }
+        if client.random.isTrue(perMille: 300) { simulation.ask(ClientRequest(input: .get, key: key), at: node) }
     }
 
-    private func scheduleScan(_ client: Client, at node: SimulatedNode) {
-        simulation.after(client.random.span(100...2_000, unit: 1_000_000)) { [self] in
-            guard !isOver else { return }
-            Scan(simulation, pageSize: 1 + client.random.below(12), at: node)?.next()
-            scheduleScan(client, at: node)
-        }
+    private func scan(_ client: Client, at node: SimulatedNode) {
+        Scan(simulation, pageSize: 1 + client.random.below(12), at: node)?.next()
     }
 
-    /// Loads or deletes a function library now and then. Nobody waits for the answer: at the end, every table has to have what the log says.
-    private func scheduleLibrary(_ client: Client, at node: SimulatedNode) {
-        simulation.after(outsideOfLulls(client.random.span(300...3_000, unit: 1_000_000))) { [self] in
-            guard !isOver else { return }
-            let name = [UInt8("a".utf8.first ?? 0) + UInt8(client.random.below(3))]
-            let function = FunctionLibrary.Function(name: name, isReadOnly: true, description: nil)
-            let library = FunctionLibrary(name: name, source: Array(newTag().utf8), functions: [function])
-            simulation.change(client.random.isTrue(perMille: 300) ? .delete(name: name) : .load([library], .replace), at: node)
-            scheduleLibrary(client, at: node)
-        }
+    /// Loads or deletes a function library now and then. The client ignores the answer: at the end, every table has to have what the log says.
+    private func changeLibrary(_ client: Client, at node: SimulatedNode) {
+        let name = [UInt8("a".utf8.first ?? 0) + UInt8(client.random.below(3))]
+        let function = FunctionLibrary.Function(name: name, isReadOnly: true, description: nil)
+        let library = FunctionLibrary(name: name, source: Array(newTag().utf8), functions: [function])
+        simulation.change(client.random.isTrue(perMille: 300) ? .delete(name: name) : .load([library], .replace), at: node)
     }
 
     /// Counters, registers and texts that are elements of a collection. They have the models of the others.
-    private func scheduleCollection(_ client: Client, at node: SimulatedNode) {
-        simulation.after(outsideOfLulls(client.random.span(20...400, unit: 1_000_000))) { [self] in
-            guard !isOver else { return }
-            let shard = anyShard(client)
-            let isRead = client.random.isTrue(perMille: 400)
-            let request: ClientRequest =
-                switch client.random.below(4) {
-                // While keys move, a collection may be deleted and made anew.
-                case 0 where !isRead && simulation.options.movesKeys && client.random.isTrue(perMille: 300):
-                    ClientRequest(input: .delete, key: "\(shard):hr")
-                case 0: ClientRequest(input: isRead ? .get : .set(newTag()), key: "\(shard):hr", collection: .hash)
-                case 1: ClientRequest(input: isRead ? .get : .increment(by: 1), key: "\(shard):hc", collection: .hash)
-                case 2: ClientRequest(input: isRead ? .get : .increment(by: 1), key: "\(shard):zc", collection: .sortedSet)
-                default: ClientRequest(input: isRead ? .get : .append("\(tagForText()),"), key: "\(shard):lt", collection: .list)
-                }
-            simulation.ask(request, at: node)
-            scheduleCollection(client, at: node)
-        }
+    private func useCollection(_ client: Client, at node: SimulatedNode) {
+        let shard = anyShard(client)
+        let isRead = client.random.isTrue(perMille: 400)
+        let request: ClientRequest =
+            switch client.random.below(4) {
+            // While keys move, a collection may be deleted and created again.
+            case 0 where !isRead && simulation.options.movesKeys && client.random.isTrue(perMille: 300):
+                ClientRequest(input: .delete, key: "\(shard):hr")
+            case 0: ClientRequest(input: isRead ? .get : .set(newTag()), key: "\(shard):hr", collection: .hash)
+            case 1: ClientRequest(input: isRead ? .get : .increment(by: 1), key: "\(shard):hc", collection: .hash)
+            case 2: ClientRequest(input: isRead ? .get : .increment(by: 1), key: "\(shard):zc", collection: .sortedSet)
+            default: ClientRequest(input: isRead ? .get : .append("\(tagForText()),"), key: "\(shard):lt", collection: .list)
+            }
+        simulation.ask(request, at: node)
     }
 
     /// Puts jobs into a queue, and takes some.
-    private func scheduleQueue(_ client: Client, at node: SimulatedNode) {
-        simulation.after(outsideOfLulls(client.random.span(50...700, unit: 1_000_000))) { [self] in
-            guard !isOver else { return }
-            let ordinal = client.random.below(simulation.cluster.shards.count)
-            if client.random.isTrue(perMille: 500) {
-                simulation.queues[ordinal].push("\(tagForText())j", at: node)
-            } else {
-                simulation.queues[ordinal].take(at: node)
-            }
-            scheduleQueue(client, at: node)
+    private func useQueue(_ client: Client, at node: SimulatedNode) {
+        let ordinal = client.random.below(simulation.cluster.shards.count)
+        if client.random.isTrue(perMille: 500) {
+            simulation.queues[ordinal].push("\(tagForText())j", at: node)
+        } else {
+            simulation.queues[ordinal].take(at: node)
         }
     }
 
-    private func scheduleLocalRead(_ client: Client, at node: SimulatedNode) {
-        simulation.after(client.random.span(30...300, unit: 1_000_000)) { [self] in
-            guard !isOver else { return }
-            simulation.ask(ClientRequest(input: .get, key: "\(anyShard(client)):c0", isLocal: true), at: node)
-            scheduleLocalRead(client, at: node)
-        }
+    private func readLocally(_ client: Client, at node: SimulatedNode) {
+        simulation.ask(ClientRequest(input: .get, key: "\(anyShard(client)):c0", isLocal: true), at: node)
     }
 }

@@ -3,44 +3,38 @@ import Paxos
 
 /// Pauses the machine that leads and resumes it, as a hypervisor does with a virtual machine. The machine's clocks stand still meanwhile,
 /// and messages sent to it are lost.
-final class ClockPauses {
-    private let simulation: Simulation
-    private let areCorrected: Bool
+struct ClockPauses {
+    let simulation: Simulation
+    /// The wall clock is set right before anything else happens on the machine.
+    let areCorrected: Bool
     private static var interval: TimeSpan { .milliseconds(1_500) }
     /// Long enough for another replica to become leader.
     static var length: TimeSpan { .milliseconds(900) }
 
-    /// With `areCorrected`, the wall clock is set right before anything else happens on the machine.
-    init(_ simulation: Simulation, areCorrected: Bool) {
-        self.simulation = simulation
-        self.areCorrected = areCorrected
-    }
-
-    private var goesOn: Bool { simulation.faults.map { !$0.isOver } ?? false }
+    private var isActive: Bool { simulation.faults.map { !$0.isOver } ?? false }
 
     func begin() {
         // The pauses break leases, and the run is there to show the consequences.
         simulation.clocksKeptBoundSince = .distantFuture
         simulation.after(Self.interval) { [self] in
-            guard goesOn else { return }
+            guard isActive else { return }
             if let leader = simulation.leader(ofShard: 0), let life = leader.life { pause(leader, life) }
             begin()
         }
     }
 
     private func pause(_ node: SimulatedNode, _ life: NodeLife) {
-        let others = simulation.nodes.map(\.id).filter { $0 != node.id }
-        let links = others.flatMap { [SimulatedNetwork.Link(from: node.id, to: $0), SimulatedNetwork.Link(from: $0, to: node.id)] }
+        let links = Link.between(node.id, simulation.nodes.map(\.id))
         let begun = simulation.now
         simulation.network.cut(links, .everything)
         life.pause()
         simulation.after(Self.length) { [self] in
-            guard goesOn else { return }
+            guard isActive else { return }
             simulation.network.join(links, .everything)
             node.clock.forget(since: begun, at: simulation.now)
             if areCorrected { node.stampSkew += Int64(Self.length.milliseconds) }
             life.clockHasChanged()
-            life.goOn()
+            life.resume()
             // These reads reach the old leader before it receives a message of the new one.
             for key in ["r0", "r1", "r2", "c0"] {
                 simulation.ask(ClientRequest(input: .get, key: simulation.letter(ofShard: 0) + ":" + key), at: node)

@@ -7,20 +7,19 @@ import Paxos
 /// 3. Each replica that grants the leader a lease again is restarted, and so loses its memory.
 /// 4. The candidate is connected to those replicas again.
 struct ContestedLease {
-    typealias Link = SimulatedNetwork.Link
 
     let ordinal: Int
     let leader: NodeID
     /// All links between the leader and the other nodes.
     let links: [Link]
     var candidate: NodeID?
-    var forgetful: [NodeID] = []
+    var grantersToRestart: [NodeID] = []
 }
 
 extension FaultSchedule {
     func contest(_ leader: SimulatedNode, shard ordinal: Int) {
         guard contested == nil else { return }
-        let links = Self.links(leader.id, simulation.nodes.map(\.id))
+        let links = Link.between(leader.id, simulation.nodes.map(\.id))
         contested = ContestedLease(ordinal: ordinal, leader: leader.id, links: links)
         simulation.network.cut(links, .everything)
         later(700...1_000) { [self] in
@@ -30,25 +29,21 @@ extension FaultSchedule {
         }
     }
 
-    private static func links(_ one: NodeID, _ others: [NodeID]) -> [ContestedLease.Link] {
-        others.filter { $0 != one }.flatMap { [.init(from: one, to: $0), .init(from: $0, to: one)] }
-    }
-
-    func contestGoesOn(_ message: Message, by node: SimulatedNode, shard ordinal: Int) {
+    func advanceContest(_ message: Message, by node: SimulatedNode, shard ordinal: Int) {
         guard var contest = contested, contest.ordinal == ordinal, node.id != contest.leader else { return }
         switch message {
         case .prepare where contest.candidate == nil:
             contest.candidate = node.id
-            contest.forgetful = simulation.nodes.map(\.id).filter { $0 != node.id && $0 != contest.leader }
-            let lasting = Self.links(node.id, [contest.leader])
-            let brief = Self.links(node.id, contest.forgetful)
+            contest.grantersToRestart = simulation.nodes.map(\.id).filter { $0 != node.id && $0 != contest.leader }
+            let lasting = Link.between(node.id, [contest.leader])
+            let brief = Link.between(node.id, contest.grantersToRestart)
             simulation.network.join(contest.links.filter { !lasting.contains($0) }, .everything)
             simulation.network.cut(brief, .everything)
             later(60...90) { [self] in simulation.network.join(brief, .everything) }
             later(500...600) { [self] in simulation.network.join(lasting, .everything) }
             contested = contest
-        case .heartbeatReply(let message) where message.ballot.node == contest.leader && contest.forgetful.contains(node.id):
-            contested?.forgetful.removeAll { $0 == node.id }
+        case .heartbeatReply(let message) where message.ballot.node == contest.leader && contest.grantersToRestart.contains(node.id):
+            contested?.grantersToRestart.removeAll { $0 == node.id }
             restart(node)
         default: break
         }
@@ -59,8 +54,7 @@ extension FaultSchedule {
         let life = node.life?.number
         simulation.after(simulation.faultRandom.span(0...1_000)) { [self] in
             guard !isOver, node.life?.number == life else { return }
-            node.stop(power: simulation.faultRandom.isTrue(perMille: 300))
-            later(1...60) { node.start() }
+            stop(node, for: 1...60)
         }
     }
 }

@@ -47,7 +47,6 @@ final class DiskFaults: Sendable {
     var recorded: [DiskCall] { state.withLock { $0.recorded } }
 
     func beginPeek() { state.withLock { $0.peeks += 1 } }
-
     func endPeek() { state.withLock { $0.peeks -= 1 } }
 
     /// Whether a fault has struck since the process started, so that the process may end.
@@ -66,7 +65,7 @@ final class DiskFaults: Sendable {
         state.withLock { state in
             if state.peeks > 0 { return nil }
             state.calls += 1
-            if state.isRecording { state.recorded.append(DiskCall(number: state.calls, operation)) }
+            if state.isRecording { state.recorded.append(DiskCall(number: state.calls, action: operation.action, path: operation.path)) }
             if let (call, fault) = state.planned, call == state.calls {
                 state.planned = nil
                 state.hasStruck = true
@@ -77,11 +76,7 @@ final class DiskFaults: Sendable {
     }
 
     private static func armedFault(for operation: Operation, _ state: inout State) -> Fault? {
-        switch operation.action {
-        case .read, .open: return nil
-        case .write, .truncate, .sync, .syncDirectory, .delete, .makeDirectory: break
-        }
-        guard let (countdown, fault) = state.armed else { return nil }
+        guard operation.action.changesDisk, let (countdown, fault) = state.armed else { return nil }
         if fault == .failedSync, operation.action != .sync { return nil }
         state.armed = countdown > 1 ? (countdown - 1, fault) : nil
         guard countdown <= 1 else { return nil }

@@ -4,7 +4,7 @@ enum FaultKind: String, CaseIterable {
     case powerLossInOperation = "power lost in a disk operation"
     case powerLossEverywhere = "power lost everywhere"
     case kill = "process killed"
-    case killAtWord = "process killed at a word"
+    case killAtMessage = "process killed at a word"
     case pause = "process paused"
     case isolation = "node isolated"
     case partition = "partition into two sides"
@@ -40,6 +40,8 @@ enum FaultKind: String, CaseIterable {
     case contestedLease = "lease contested"
     case absence = "node away during a replacement"
 
+    private static let harshOnDisks: [FaultKind] = [.powerLossInOperation, .powerLossEverywhere, .failedSync, .diskError, .fullDisk]
+
     /// All kinds but `absence`, which belongs to runs that are selected separately.
     static let usual = allCases.filter { $0 != .absence }
 
@@ -49,11 +51,11 @@ enum FaultKind: String, CaseIterable {
         .rolledBack,
     ]
 
-    enum Place { case process, disk, rest, network, clock, leadership }
+    enum Category { case process, disk, rest, network, clock, leadership }
 
-    var place: Place {
+    var category: Category {
         switch self {
-        case .powerLoss, .powerLossEverywhere, .kill, .killAtWord, .pause: .process
+        case .powerLoss, .powerLossEverywhere, .kill, .killAtMessage, .pause: .process
         case .powerLossInOperation, .slowLedger, .slowTable, .failedSync, .diskError, .fullDisk, .longReader: .disk
         case .isolation, .partition, .mute, .deaf, .oneWayCut, .partialCut, .flappingLink, .datagramCut, .connectionCut, .slowLink,
             .brokenConnection, .lossyNetwork:
@@ -67,7 +69,7 @@ enum FaultKind: String, CaseIterable {
     }
 
     var feature: Feature? {
-        switch place {
+        switch category {
         case .process: self == .pause ? nil : .crash
         case .disk, .rest: .diskFault
         case .network: .networkFault
@@ -82,13 +84,11 @@ enum FaultKind: String, CaseIterable {
         // Drawn separately: a run whose clocks break the bound proves nothing about leases.
         case (_, .clockBeyondBound): 0
         // Drawn separately: the damaged node may be out for the rest of the run.
-        case _ where place == .rest: 0
-        case (.lan, .powerLossInOperation), (.lan, .powerLossEverywhere), (.lan, .failedSync), (.lan, .diskError), (.lan, .fullDisk),
-            (.wan, .powerLossInOperation), (.wan, .powerLossEverywhere), (.wan, .failedSync), (.wan, .diskError), (.wan, .fullDisk):
-            0
+        case _ where category == .rest: 0
+        case (.lan, _) where Self.harshOnDisks.contains(self), (.wan, _) where Self.harshOnDisks.contains(self): 0
         case (_, .contestedLease): 3
         case (.disk, .pause): 1
-        case (.disk, _): place == .disk || place == .process ? 4 : 1
+        case (.disk, _): category == .disk || category == .process ? 4 : 1
         default: 2
         }
     }

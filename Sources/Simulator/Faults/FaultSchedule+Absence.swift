@@ -1,4 +1,3 @@
-import Paxos
 import Sharding
 
 /// One node is away while another one loses its directory and is replaced by a new incarnation. The absent node returns with a

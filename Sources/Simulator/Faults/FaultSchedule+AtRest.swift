@@ -1,7 +1,6 @@
 import FaultVFS
 import Paxos
 import Replica
-import Sharding
 
 /// The damage to a machine's files.
 struct Damage {
@@ -27,13 +26,13 @@ extension FaultSchedule {
     func strikeAtRest(_ kind: FaultKind, _ node: SimulatedNode, shard ordinal: Int) {
         // A shard whose members change may not afford to lose one.
         guard mayBeStruck(node), isBootstrapped(ordinal), !simulation.options.changesMembers else { return }
-        // Two tables that are wrong in the same way may be all that is left while the others lack a snapshot. Nobody could tell.
+        // Two tables that are wrong in the same way may be all that is left while the others lack a snapshot. No check could tell.
         if kind == .wrongRow, simulation.nodes.contains(where: { $0 !== node && $0.hasHadWrongRow(shard: ordinal) }) { return }
         if kind == .rolledBack { return takeCopy(of: node, shard: ordinal) }
         simulation.count(kind.rawValue)
         node.damage = node.damage ?? Damage()
         let directory = simulation.directory(ofShard: ordinal)
-        damage(node) { [self] in
+        stop(node, for: 1...1_500) {
             switch kind {
             case .lostLedger: simulation.loseDirectory(of: node, shard: ordinal)
             case .flippedLedger:
@@ -63,14 +62,8 @@ extension FaultSchedule {
     private func spoilRow(of node: SimulatedNode, shard ordinal: Int) {
         let directory = simulation.directory(ofShard: ordinal)
         guard let name = tables(of: directory, node, endingWith: ".sqlite") else { return }
-        let vfs = FaultVFS(name: "\(simulation.name)-\(node.id)-spoilt", disk: node.disk)
-        defer {
-            vfs.unregister()
-            node.disk.kill()
-        }
-        let isSpoilt = try? simulation.peek(at: node) {
-            try vfs.register()
-            return try TableContents.spoilRow(simulation.faultRandom.below(1 << 20), path: directory + "/" + name, vfs: vfs.name)
+        let isSpoilt = try? node.withOfflineAccess("spoilt") { vfs in
+            try TableContents.spoilRow(simulation.faultRandom.below(1 << 20), path: directory + "/" + name, vfs: vfs.name)
         }
         guard isSpoilt == true else { return }
         simulation.note("a row in \(directory)/\(name) of \(node.id) is wrong")
@@ -82,29 +75,19 @@ extension FaultSchedule {
         node.disk.names(in: directory).last { $0.hasPrefix("table-") && $0.hasSuffix(suffix) }
     }
 
-    func damage(_ node: SimulatedNode, _ body: @escaping () -> Void) {
-        node.stop(power: simulation.faultRandom.isTrue(perMille: 300))
-        body()
-        later(1...1_500) { node.start() }
-    }
-
     private func flip(_ name: String?, of directory: String, _ node: SimulatedNode, below bound: Int = .max) {
         guard let name else { return }
         let path = directory + "/" + name
         guard let length = node.disk.contents(of: path)?.count, length > 0 else { return }
-        let place = simulation.faultRandom.below(min(length, bound))
-        simulation.note("a bit of byte \(place) of \(length) in \(path) of \(node.id) is flipped")
-        _ = node.disk.flip(bit: simulation.faultRandom.below(8), ofByte: place, in: path)
+        let offset = simulation.faultRandom.below(min(length, bound))
+        simulation.note("a bit of byte \(offset) of \(length) in \(path) of \(node.id) is flipped")
+        _ = node.disk.flip(bit: simulation.faultRandom.below(8), ofByte: offset, in: path)
     }
 
     /// Whether some replica is bootstrapped. Then every replica had stored who the others are, so one that loses its directory now is not a
     /// member, and prevents no other replica from being bootstrapped.
     private func isBootstrapped(_ ordinal: Int) -> Bool {
-        simulation.nodes.contains { node in
-            guard let life = node.life else { return false }
-            let role = life.shards[ordinal].openServer?.report.role
-            return role == .leader || role == .follower
-        }
+        simulation.nodes.compactMap { $0.life?.shards[ordinal].openServer?.report.role }.contains { $0 == .leader || $0 == .follower }
     }
 }
 

@@ -1,15 +1,14 @@
 import Paxos
 
 extension FaultSchedule {
-    private typealias Link = SimulatedNetwork.Link
 
     func strikeNetwork(_ kind: FaultKind, _ node: SimulatedNode, _ other: SimulatedNode) {
         let network = simulation.network
         let others = simulation.nodes.map(\.id).filter { $0 != node.id }
         let there = Link(from: node.id, to: other.id)
-        let back = Link(from: other.id, to: node.id)
+        let back = there.reversed
         let away = others.map { Link(from: node.id, to: $0) }
-        let towards = others.map { Link(from: $0, to: node.id) }
+        let towards = away.map(\.reversed)
         switch kind {
         case .isolation:
             cut(away + towards)
@@ -51,6 +50,6 @@ extension FaultSchedule {
         while minority.count < (simulation.nodes.count - 1) / 2 {
             minority.append(majority.remove(at: simulation.faultRandom.below(majority.count)))
         }
-        return minority.flatMap { one in majority.flatMap { [Link(from: one, to: $0), Link(from: $0, to: one)] } }
+        return minority.flatMap { Link.between($0, majority) }
     }
 }

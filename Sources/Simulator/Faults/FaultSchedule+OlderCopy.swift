@@ -31,27 +31,19 @@ extension FaultSchedule {
         }
         simulation.count(FaultKind.rolledBack.rawValue)
         simulation.note("\(node.id) gets the directory of its start \(copy.boot) back")
-        node.damage = Damage()
-        node.damage?.lost.insert(ordinal)
-        node.damage?.olderCopies.insert(ordinal)
-        damage(node) {
+        node.damage = Damage(lost: [ordinal], olderCopies: [ordinal])
+        stop(node, for: 1...1_500) {
             for image in copy.images { node.disk.restore(image) }
             node.acceptors[ordinal] = AcceptorCheck(node: node.id)
         }
         switch simulation.faultRandom.below(3) {
         case 0: break
-        case 1: stop([simulation.faultRandom.pick(others)], for: 500...3_000)
-        default: stop(others, for: 1...500)
+        case 1: stop(simulation.faultRandom.pick(others), for: 500...3_000)
+        default: for other in others { stop(other, for: 1...500) }
         }
         simulation.replaceOlderCopy(node, shard: ordinal)
     }
 
-    private func stop(_ nodes: [SimulatedNode], for time: ClosedRange<Int64>) {
-        for node in nodes {
-            node.stop(power: simulation.faultRandom.isTrue(perMille: 300))
-            later(time) { node.start() }
-        }
-    }
 }
 
 extension Simulation {

@@ -1,5 +1,5 @@
-import KeyValue
 import Paxos
+import ShardState
 
 /// A message after which it matters most that the sender loses its memory and returns soon.
 enum FatalMessage: String, CaseIterable {
@@ -19,8 +19,8 @@ enum FatalMessage: String, CaseIterable {
         case .accepted: self = .accepted
         case .handover: self = .handover
         case .heartbeatReply: self = .grant
-        case .preVoteReply(let word) where word.isGranted: self = .voteGranted
-        case .rejection(let word) where word.promised < word.ballot: self = .refusalForLease
+        case .preVoteReply(let message) where message.isGranted: self = .voteGranted
+        case .rejection(let message) where message.promised < message.ballot: self = .refusalForLease
         default: return nil
         }
     }
@@ -39,38 +39,32 @@ enum FatalMessage: String, CaseIterable {
 extension FaultSchedule {
     func strikeProcess(_ kind: FaultKind, _ node: SimulatedNode) {
         switch kind {
-        case .powerLossEverywhere:
-            for node in simulation.nodes {
-                node.stop(power: true)
-                later(1...500) { node.start() }
-            }
+        case .powerLossEverywhere: for node in simulation.nodes { stop(node, power: true, for: 1...500) }
         case .pause:
             node.life?.pause()
-            later(5...900) { node.life?.goOn() }
-        case .killAtWord:
+            later(5...900) { node.life?.resume() }
+        case .killAtMessage:
             for _ in 0..<3 { fatalMessages.append(simulation.faultRandom.pick(FatalMessage.allCases)) }
-        default:
-            node.stop(power: kind == .powerLoss)
-            later(1...1_500) { node.start() }
+        default: stop(node, power: kind == .powerLoss, for: 1...1_500)
         }
     }
 
     /// Called for each message that a node has sent, or is about to send.
-    func said(_ message: Message, by node: SimulatedNode, shard ordinal: Int) {
+    func sent(_ message: Message, by node: SimulatedNode, shard ordinal: Int) {
         guard !isOver else { return }
-        contestGoesOn(message, by: node, shard: ordinal)
-        if !fatalMessages.isEmpty, let word = FatalMessage(message) { said(word, by: node) }
+        advanceContest(message, by: node, shard: ordinal)
+        if !fatalMessages.isEmpty, let fatal = FatalMessage(message) { sent(fatal, by: node) }
     }
 
-    func said(_ message: ServiceMessage, by node: SimulatedNode) {
-        guard !isOver, !fatalMessages.isEmpty, let word = FatalMessage(message) else { return }
-        said(word, by: node)
+    func sent(_ message: ServiceMessage, by node: SimulatedNode) {
+        guard !isOver, !fatalMessages.isEmpty, let fatal = FatalMessage(message) else { return }
+        sent(fatal, by: node)
     }
 
-    private func said(_ word: FatalMessage, by node: SimulatedNode) {
-        guard let index = fatalMessages.firstIndex(of: word) else { return }
+    private func sent(_ message: FatalMessage, by node: SimulatedNode) {
+        guard let index = fatalMessages.firstIndex(of: message) else { return }
         fatalMessages.remove(at: index)
-        simulation.count("killed at: \(word.rawValue)")
+        simulation.count("killed at: \(message.rawValue)")
         restart(node)
     }
 }

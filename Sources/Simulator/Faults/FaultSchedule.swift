@@ -44,8 +44,7 @@ final class FaultSchedule {
         simulation.network.lossPerMille = simulation.faultRandom.pick([0, 0, 10, 100])
         simulation.network.doublingPerMille = simulation.faultRandom.pick([0, 20, 100])
         simulation.network.spoilingPerMille = simulation.faultRandom.pick([0, 0, 5])
-        guard simulation.options.omissions.noise else { return }
-        quietenNetwork()
+        if simulation.options.omissions.noise { quietenNetwork() }
     }
 
     /// Clients of whole nodes rely on linearizable reads, and a new shard needs all its nodes. So no clock breaks the bound, and no node is
@@ -54,7 +53,7 @@ final class FaultSchedule {
         var random = SeededRandom(seed: seed, .wholeNode)
         let (isCalm, keepsClocks) = (random.isTrue(perMille: 250), random.isTrue(perMille: 750))
         return drawn.filter { kind in
-            !isCalm && kind != .clockBeyondBound && (kind.place != .rest || kind == .lostTable) && (kind != .clockJump || !keepsClocks)
+            !isCalm && kind != .clockBeyondBound && (kind.category != .rest || kind == .lostTable) && (kind != .clockJump || !keepsClocks)
         }
     }
 
@@ -87,7 +86,7 @@ final class FaultSchedule {
             setFull(false, node)
             node.ledgerDelay = SimulatedNode.usualLedgerDelay
             node.tableDelay = SimulatedNode.usualTableDelay
-            node.life?.goOn()
+            node.life?.resume()
             node.life?.endReading()
             if down.contains(where: { $0 === node }) {
                 node.stop(power: true)
@@ -105,12 +104,12 @@ final class FaultSchedule {
     }
 
     private func scheduleNext() {
-        simulation.after(schedule.span(pace, unit: 1_000_000)) { [self] in
+        simulation.after(schedule.milliseconds(pace)) { [self] in
             guard !isOver else { return }
             strikes += 1
             let kind = schedule.pick(kinds)
             // Each strike has its own random numbers, so that it does the same whether earlier ones were left out or not.
-            simulation.faultRandom = SeededRandom(seed: simulation.options.seed, .strike(strikes))
+            simulation.faultRandom = SeededRandom(seed: simulation.options.seed, strike: strikes)
             if isWanted(kind), simulation.options.omissions.onlyStrikes?.contains(strikes) ?? true { strike(kind) }
             scheduleNext()
         }
@@ -119,7 +118,14 @@ final class FaultSchedule {
     private func isWanted(_ kind: FaultKind) -> Bool { !simulation.options.omissions.faults.contains(kind.rawValue) }
 
     func later(_ range: ClosedRange<Int64>, _ body: @escaping () -> Void) {
-        simulation.after(simulation.faultRandom.span(range, unit: 1_000_000)) { [self] in if !isOver { body() } }
+        simulation.after(simulation.faultRandom.milliseconds(range)) { [self] in if !isOver { body() } }
+    }
+
+    /// Stops a node, and starts it again after `time` milliseconds. If `power` is nil, a random draw decides whether it loses power.
+    func stop(_ node: SimulatedNode, power: Bool? = nil, for time: ClosedRange<Int64>, meanwhile: () -> Void = {}) {
+        node.stop(power: power ?? simulation.faultRandom.isTrue(perMille: 300))
+        meanwhile()
+        later(time) { node.start() }
     }
 
     private func strike(_ kind: FaultKind) {
@@ -127,11 +133,11 @@ final class FaultSchedule {
         let shard = simulation.faultRandom.below(simulation.cluster.shards.count)
         let node = simulation.faultRandom.isTrue(perMille: 500) ? simulation.leader(ofShard: shard) ?? any : any
         let other = simulation.faultRandom.pick(simulation.nodes.filter { $0 !== node })
-        if kind.place != .rest { simulation.count(kind.rawValue) }
+        if kind.category != .rest { simulation.count(kind.rawValue) }
         if let feature = kind.feature { simulation.whole?.record(feature) }
         simulation.observe(.struck(number: strikes, fault: kind.rawValue))
         simulation.note("fault \(strikes): \(kind.rawValue), \(node.id), \(other.id)")
-        switch kind.place {
+        switch kind.category {
         case .process: strikeProcess(kind, node)
         case .network: strikeNetwork(kind, node, other)
         case .disk: strikeDisk(kind, node)
@@ -140,7 +146,7 @@ final class FaultSchedule {
         case .leadership where kind == .contestedLease:
             if let leader = simulation.leader(ofShard: shard) { contest(leader, shard: shard) }
         case .leadership:
-            guard let life = node.life, life.canTakeCommands else { return }
+            guard let life = node.activeLife else { return }
             life.perform { life.shards[shard].openServer?.handOver {} }
         }
     }

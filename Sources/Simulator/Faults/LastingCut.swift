@@ -1,11 +1,10 @@
-import Paxos
 import Sharding
 
 /// A partition that lasts until `end`. It affects datagrams, connections or both, in one direction or both, around a minority of the nodes
 /// or on one link.
 struct LastingCut {
     private let traffic: SimulatedNetwork.Traffic
-    private let links: [SimulatedNetwork.Link]
+    private let links: [Link]
     /// Nodes that need not answer while the partition lasts.
     let cutOff: [SimulatedNode]
 
@@ -19,8 +18,8 @@ struct LastingCut {
         let minority = (first..<first + count).map { nodes[$0 % nodes.count] }
         let others = nodes.filter { node in !minority.contains { $0 === node } }
         let far = isOneLink ? [random.pick(others)] : others
-        let there = minority.flatMap { one in far.map { SimulatedNetwork.Link(from: one.id, to: $0.id) } }
-        let back = there.map { SimulatedNetwork.Link(from: $0.to, to: $0.from) }
+        let there = minority.flatMap { one in far.map { Link(from: one.id, to: $0.id) } }
+        let back = there.map(\.reversed)
         traffic = random.pick([.everything, .datagrams, .connections, .connections])
         links = random.pick([there, back, there + back])
         // If only one link is cut, some other node still has streams with every node. If only datagrams fail, everything goes by stream.

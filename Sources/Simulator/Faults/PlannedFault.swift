@@ -1,6 +1,6 @@
 package import FaultVFS
 
-/// One fault, at one disk call of one node. Trying all calls in turn leaves no failure of a disk to chance.
+/// One fault, at one disk call of one node. A sweep over all calls covers every point at which the disk can fail.
 package struct PlannedFault: Hashable, Sendable {
     package enum Kind: String, CaseIterable, Hashable, Sendable {
         case error
@@ -35,15 +35,13 @@ package struct DiskCall: Hashable, Sendable {
     package let action: Operation.Action
     package let path: String
 
-    init(number: Int, _ operation: Operation) {
-        self.number = number
-        action = operation.action
-        path = operation.path
-    }
-
     /// Whether a power loss during the call may leave it half done.
-    package var changesDisk: Bool {
-        switch action {
+    package var changesDisk: Bool { action.changesDisk }
+}
+
+extension Operation.Action {
+    var changesDisk: Bool {
+        switch self {
         case .write, .truncate, .sync, .syncDirectory, .delete, .makeDirectory: true
         case .open, .read: false
         }

@@ -1,4 +1,3 @@
-import KeyValue
 import Linearizability
 import Paxos
 import Replica
@@ -87,8 +86,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
             leaveOut(simulation, until: .milliseconds(3_000))
             simulation.network.makeLinksSlow(2_000_000, delay: 100_000, simulation.nodes[Self.nodeCount - 1].id)
             writeOn(simulation)
-        case .pause, .pauseOfQuorumReads: ClockPauses(simulation, areCorrected: false).begin()
-        case .correctedPause: ClockPauses(simulation, areCorrected: true).begin()
+        case .pause, .pauseOfQuorumReads, .correctedPause:
+            ClockPauses(simulation: simulation, areCorrected: self == .correctedPause).begin()
         }
     }
 
@@ -133,9 +132,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         simulation.after(.milliseconds(10)) {
             guard simulation.isUnderLoad else { return }
             if let leader = simulation.leader(ofShard: 0) {
-                let isLong = number < Self.openWriteCount
-                Self.write(
-                    simulation, number, to: isLong ? "long\(number)" : "short\(number % 50)", length: isLong ? 15_000 : 500, at: leader)
+                let (key, length) = number < Self.openWriteCount ? ("long\(number)", 15_000) : ("short\(number % 50)", 500)
+                Self.write(simulation, number, to: key, length: length, at: leader)
             }
             writeOn(simulation, number + 1)
         }

@@ -3,7 +3,7 @@ import Replica
 import Routing
 import Sharding
 
-/// Running nodes take up new maps, each at a moment of its own. A node with a stale map knows nothing of splits, even after the keys have moved.
+/// Running nodes adopt new maps, each at a moment of its own. A node with a stale map knows nothing of splits, even after the keys have moved.
 extension Simulation {
     func map(at node: NodeID) -> ClusterDescription {
         if let plan { return plan.maps[self.node(node).epoch] }
@@ -21,17 +21,17 @@ extension Simulation {
             let span = TimeSpan(nanoseconds: Int64(random.below(Int(load.nanoseconds) + 1)))
             let last = random.pick([span / 10, span / 10, span, load])
             let leader = random.pick(nodes).id
-            after(last / 2) { node.life?.takeUpMap(preferring: leader) }
+            after(last / 2) { node.life?.adoptMap(preferring: leader) }
             after(last) { [self] in
                 staleNodes.remove(node.id)
-                node.life?.takeUpMap(preferring: nil)
+                node.life?.adoptMap(preferring: nil)
             }
         }
     }
 }
 
 extension NodeLife {
-    fileprivate func takeUpMap(preferring leader: NodeID?) {
+    fileprivate func adoptMap(preferring leader: NodeID?) {
         perform { [unowned self] in
             let map = simulation.map(at: node.id)
             for life in shards {

@@ -5,21 +5,19 @@ import Sharding
 /// Does what an operator does who moves replicas: asks the leader for other members, again and again until the group has them.
 extension Simulation {
     /// Whether a replica has to hold what its group has chosen.
-    func hasPlace(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
-        guard options.changesMembers || options.isWholeNode else { return true }
-        return votes[ordinal].configurations.last?.configuration.names(node.acceptors[ordinal].voter) ?? false
+    func isMember(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
+        !options.changesMembers && !options.isWholeNode || votes[ordinal].isVoter(node.acceptors[ordinal].voter)
     }
 
     func changeMembers(ofShard ordinal: Int) {
-        var random = SeededRandom(seed: options.seed &+ UInt64(ordinal), .members)
-        after(random.span(500...2_500, unit: 1_000_000)) { [self] in ask(forMembersOf: ordinal, random) }
+        changeMembers(ofShard: ordinal, after: 500...2_500, SeededRandom(seed: options.seed &+ UInt64(ordinal), .members))
     }
 
     private func ask(forMembersOf ordinal: Int, _ random: SeededRandom) {
         var random = random
         guard isUnderLoad, !(faults?.isOver ?? true) else { return }
         guard let newest = votes[ordinal].configurations.last?.configuration else { return changeMembers(ofShard: ordinal) }
-        // A replica that has lost its place does not get another one: its files would have to be removed first.
+        // A replica that has left the group does not join again: its files would have to be removed first.
         let former = Set(votes[ordinal].configurations.flatMap(\.configuration.members).map(\.node))
         let members = newest.members.map(\.node).shuffled(using: &random)
         let spares = nodes.map(\.id).filter { !former.contains($0) }.shuffled(using: &random)
@@ -37,14 +35,12 @@ extension Simulation {
             return changeMembers(ofShard: ordinal, random)
         }
         guard now < end else { return changeMembers(ofShard: ordinal, random) }
-        if let life = leader(ofShard: ordinal)?.life, life.canTakeCommands {
-            life.perform { life.shards[ordinal].server.administer(.setMembers(wanted)) { _ in } }
-        }
+        administer(.setMembers(wanted), ofShard: ordinal)
         after(.milliseconds(200)) { [self] in insist(on: wanted, ofShard: ordinal, until: end, random) }
     }
 
-    private func changeMembers(ofShard ordinal: Int, _ random: SeededRandom) {
+    private func changeMembers(ofShard ordinal: Int, after delay: ClosedRange<Int64> = 200...1_500, _ random: SeededRandom) {
         var random = random
-        after(random.span(200...1_500, unit: 1_000_000)) { [self] in ask(forMembersOf: ordinal, random) }
+        after(random.milliseconds(delay)) { [self] in ask(forMembersOf: ordinal, random) }
     }
 }

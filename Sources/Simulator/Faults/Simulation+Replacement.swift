@@ -25,17 +25,14 @@ extension Simulation {
 
     /// Whether the newest chosen configuration names this incarnation of the node as a voter.
     func isReplaced(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
-        !isOlderCopy(node, shard: ordinal)
-            && votes[ordinal].configurations.last?.configuration.names(node.acceptors[ordinal].voter) ?? false
+        !isOlderCopy(node, shard: ordinal) && votes[ordinal].isVoter(node.acceptors[ordinal].voter)
     }
 
     /// Whether any chosen configuration names this incarnation of the node.
     func isKnown(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
         let voter = node.acceptors[ordinal].voter
         return !isOlderCopy(node, shard: ordinal)
-            && votes[ordinal].configurations.contains {
-                $0.configuration.member(voter.node)?.incarnation == voter.incarnation
-            }
+            && votes[ordinal].configurations.contains { $0.configuration.member(voter.node)?.incarnation == voter.incarnation }
     }
 
     /// An older copy has the incarnation of a member, but has forgotten what that member has sent.
@@ -45,18 +42,16 @@ extension Simulation {
     func loseDirectory(of node: SimulatedNode, shard ordinal: Int) {
         node.removeReplica(ordinal)
         node.damage?.lost.insert(ordinal)
-        after(faultRandom.span(300...2_000, unit: 1_000_000)) { [self] in replace(node, shard: ordinal) }
+        after(faultRandom.milliseconds(300...2_000)) { [self] in replace(node, shard: ordinal) }
     }
 
     /// Asks the leader repeatedly: it may refuse a first request for a while, or be lost.
     func replace(_ node: SimulatedNode, shard ordinal: Int) {
         guard replacesLostNodes, !isReplaced(node, shard: ordinal) else { return }
-        if !isKnown(node, shard: ordinal), let life = leader(ofShard: ordinal)?.life, life.canTakeCommands {
-            life.perform { [self] in
-                life.shards[ordinal].server.administer(.replace(node.id)) { [self] reply in
-                    note("\(node.id)/\(cluster.shards[ordinal].name) is to be replaced: \(reply)")
-                    if reply == .done { count("replacement begun") }
-                }
+        if !isKnown(node, shard: ordinal) {
+            administer(.replace(node.id), ofShard: ordinal) { [self] reply in
+                note("\(node.id)/\(cluster.shards[ordinal].name) is to be replaced: \(reply)")
+                if reply == .done { count("replacement begun") }
             }
         }
         after(Self.attemptInterval) { [self] in replace(node, shard: ordinal) }

@@ -1,6 +1,6 @@
-import KeyValue
 import Paxos
 import Replica
+import ShardState
 import Sharding
 
 /// Does what an operator does who splits shards: asks for their keys, again and again until they are there.
@@ -13,16 +13,12 @@ extension Simulation {
 
     func moveKeys(toShard ordinal: Int) {
         var random = SeededRandom(seed: options.seed &+ UInt64(ordinal), .transfers)
-        after(random.span(200...3_000, unit: 1_000_000)) { [self] in insist(onKeysOf: ordinal) }
+        after(random.milliseconds(200...3_000)) { [self] in insist(onKeysOf: ordinal) }
     }
 
     private func insist(onKeysOf ordinal: Int) {
         guard !haveKeysMoved(toShard: ordinal) else { return count("keys moved") }
-        if let life = leader(ofShard: 0)?.life, life.canTakeCommands {
-            life.perform { [unowned self] in
-                life.shards[0].server.administer(.giveKeys(to: cluster.shards[ordinal].id)) { _ in }
-            }
-        }
+        administer(.giveKeys(to: cluster.shards[ordinal].id), ofShard: 0)
         after(.milliseconds(200)) { [self] in insist(onKeysOf: ordinal) }
     }
 

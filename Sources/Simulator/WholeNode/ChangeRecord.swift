@@ -46,6 +46,6 @@ struct ChangeRecord {
 
     private func add(_ features: [Feature], _ shard: ShardDescription) {
         let now = simulation.now
-        whole.meetings.add(features, families: whole.plan.families(in: shard.keys), from: beganAt[shard.name] ?? now, to: now)
+        whole.overlaps.add(features, families: whole.plan.families(in: shard.keys), from: beganAt[shard.name] ?? now, to: now)
     }
 }

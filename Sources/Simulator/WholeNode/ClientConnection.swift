@@ -37,18 +37,14 @@ final class ClientConnection {
     }
 
     /// A transaction after `WATCH` must not connect again: the new connection would not watch the keys.
-    func send(_ request: Request, mayConnect: Bool = true) throws -> Response {
-        try send([request], mayConnect: mayConnect)[0]
-    }
+    func send(_ request: Request, mayConnect: Bool = true) throws -> Response { try send([request], mayConnect: mayConnect)[0] }
 
     /// Sends the request again until it is done, so it has to be idempotent. Fails if that takes long although there are no faults.
     @discardableResult func insist(_ request: Request) throws -> Response {
         let since = program.now
         while true {
             let response = try send(request)
-            if response.isDone || response.error.map({ error in request.expectedErrors.contains { error.contains($0) } }) ?? false {
-                return response
-            }
+            if response.isDone || request.expects(response.error) { return response }
             try program.expect(
                 !program.run.isOverdue(since: since),
                 "liveness: all is well, and \(text(of: request)) gets \(response.error ?? "no answer")\(simulation.views)")
@@ -134,7 +130,7 @@ final class ClientConnection {
         }
         if error.hasPrefix("INDETERMINATE") { return Response(fate: .unknown, error: error, sentAt: sentAt, answeredAt: now) }
         let isPossible =
-            Self.refusals.contains { error.hasPrefix($0) } || request.expectedErrors.contains { error.contains($0) }
+            Self.refusals.contains { error.hasPrefix($0) } || request.expects(error)
             || request.way == .loadedScript && error.hasPrefix("NOSCRIPT")
         try program.expect(isPossible, "replies: \(text(of: request)) is answered \(error)")
         return Response(fate: .refused, error: error, sentAt: sentAt, answeredAt: now)
@@ -146,8 +142,8 @@ final class ClientConnection {
         var features: [Feature] = program.run.isRestored ? [.restored] : []
         if node.epoch < program.run.epoch { features.append(.staleMap) }
         let map = simulation.map(at: node.id)
-        guard let key = request.keys.first, let place = map.ordinal(owning: Array(key.utf8)) else { return features }
-        let shard = life.shards[simulation.ordinal(of: map.shards[place].id)]
+        guard let key = request.keys.first, let index = map.ordinal(owning: Array(key.utf8)) else { return features }
+        let shard = life.shards[simulation.ordinal(of: map.shards[index].id)]
         if shard.openServer == nil { features.append(.noReplica) } else if shard.isWitness { features.append(.witness) }
         if simulation.nodes.contains(where: { !$0.isUpgraded }) { features.append(.olderLevel) }
         return features

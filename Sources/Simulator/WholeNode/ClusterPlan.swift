@@ -8,7 +8,7 @@ struct ClusterPlan {
     enum Step {
         /// The shards of `splits` are new, and get their keys. One replica of the shard `move` goes to another node.
         case change(splits: [Int], move: Int?)
-        /// The cluster is backed up, and a new one is restored in its place.
+        /// The cluster is backed up, and a new one is restored from the backup.
         case restore
     }
 

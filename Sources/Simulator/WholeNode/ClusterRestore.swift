@@ -1,5 +1,4 @@
 import FaultVFS
-import KeyValue
 import Operator
 import Paxos
 import RESP
@@ -10,15 +9,10 @@ import Storage
 /// Does what `decree backup` and `decree restore` do: copies each shard's table over a client connection, and makes a new cluster from the
 /// copies. Clients wait meanwhile, so that the backup has every acknowledged write. They go on with the new cluster.
 struct ClusterRestore {
-    private let admin: Operator
-    private let program: Program
-    private let simulation: Simulation
+    let admin: Operator
+    let program: Program
 
-    init(_ admin: Operator, _ program: Program) {
-        self.admin = admin
-        self.program = program
-        simulation = program.simulation
-    }
+    private var simulation: Simulation { program.simulation }
 
     func run() throws {
         let whole = program.run
@@ -52,9 +46,7 @@ struct ClusterRestore {
             let node = simulation.node(program.random.pick(map.nodes(of: shard).filter { !shard.witnesses.contains($0) }))
             guard case .success(.array(let offer)) = try admin.ask(node, ["SNAPSHOT", shard.name]), let slot = offer[0].number,
                 slot >= max(chosen, 1)
-            else {
-                return false
-            }
+            else { return false }
             bytes = []
             while bytes.count < offer[1].number ?? 0 {
                 guard case .success(.bulk(let piece)) = try admin.ask(node, ["SNAPSHOT", "READ", shard.name, "\(slot)", "\(bytes.count)"]),
@@ -73,7 +65,8 @@ struct ClusterRestore {
         var origin = Slot.none
         for node in map.nodes(of: shard).map(simulation.node) {
             do {
-                origin = try simulation.peek(at: node) { try restore(shard, from: backup, at: node) }
+                node.disk.setCapacity(bytes: nil)
+                origin = try node.withOfflineAccess("restoring") { try restore(shard, from: backup, at: node, $0) }
             } catch {
                 try program.fail("restore: \(shard.name) can't be restored at \(node.id): \(error)")
             }
@@ -81,14 +74,7 @@ struct ClusterRestore {
         simulation.forget(group: ordinal, after: origin)
     }
 
-    private func restore(_ shard: ShardDescription, from backup: [UInt8], at node: SimulatedNode) throws -> Slot {
-        node.disk.setCapacity(bytes: nil)
-        let vfs = FaultVFS(name: "\(simulation.name)-\(node.id)-restoring", disk: node.disk)
-        defer {
-            vfs.unregister()
-            node.disk.kill()
-        }
-        try vfs.register()
+    private func restore(_ shard: ShardDescription, from backup: [UInt8], at node: SimulatedNode, _ vfs: FaultVFS) throws -> Slot {
         let files = SimulatedFiles(process: vfs.process)
         let path = "/node/backup.sqlite"
         try files.write(backup, to: path, at: 0)

@@ -1,10 +1,11 @@
-import KeyValue
+import Commands
 import Node
 import Operator
 import Paxos
 import RESP
 import Replica
 import Routing
+import ShardState
 import Sharding
 
 /// Runs `decree apply` for each map of the plan. It writes the map's epoch into the map's group, and leaves the rest to the production
@@ -31,7 +32,7 @@ final class Operator {
             try writeNextMap()
             switch step {
             case .change(let splits, let move): try apply(splits: splits, move: move)
-            case .restore: try ClusterRestore(self, program).run()
+            case .restore: try ClusterRestore(admin: self, program: program).run()
             }
             try program.sleep(milliseconds: 0...600)
         }
@@ -58,9 +59,9 @@ final class Operator {
     /// Some nodes are told at once, some find the map by themselves, and some miss it for a while.
     private func writeNextMap() throws {
         let epoch = whole.epoch + 1
-        let write = Mutation.set(key: SimulatedHost.epochKey, value: Array("\(epoch)".utf8), condition: .always, returnsPrevious: false)
+        let write = Mutation.write(SetString(key: SimulatedHost.epochKey, value: Array("\(epoch)".utf8)))
         for node in simulation.nodes where program.random.isTrue(perMille: 250) {
-            node.missesMapUntil = program.now + program.random.span(500...4_000, unit: 1_000_000)
+            node.missesMapUntil = program.now + program.random.milliseconds(500...4_000)
         }
         try insist("the map's group takes no write") {
             guard let life = program.random.pick(simulation.nodes).life else { return false }
@@ -73,7 +74,7 @@ final class Operator {
         }
         whole.epoch = epoch
         for node in simulation.nodes where program.now >= node.missesMapUntil && program.random.isTrue(perMille: 800) {
-            simulation.after(program.random.span(0...20_000)) { node.life?.perform { node.life?.host?.takeUp(epoch) } }
+            simulation.after(program.random.span(0...20_000)) { node.life?.perform { node.life?.host?.adopt(epoch) } }
         }
     }
 
@@ -131,7 +132,7 @@ final class Operator {
     /// The nodes answer one after the other, so their statuses are of different moments.
     private func status(of node: SimulatedNode) throws -> Result<StatusDocument, QueryError> {
         try program.sleep(milliseconds: 0...30)
-        guard let life = node.life, life.canTakeCommands, let host = life.host else { return .failure(QueryError("no answer")) }
+        guard let life = node.activeLife, let host = life.host else { return .failure(QueryError("no answer")) }
         return .success(host.status)
     }
 }

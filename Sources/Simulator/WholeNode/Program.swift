@@ -49,10 +49,7 @@ final class Program {
 
     func sleep(_ span: TimeSpan) throws { _ = try wait(atMost: span) { false } }
 
-    func sleep(milliseconds: ClosedRange<Int64>) throws {
-        let span = random.span(milliseconds, unit: 1_000_000)
-        try sleep(span)
-    }
+    func sleep(milliseconds: ClosedRange<Int64>) throws { try sleep(random.milliseconds(milliseconds)) }
 
     /// Polls for a condition whose change wakes no program.
     func sleep(until condition: () -> Bool) throws {

@@ -1,15 +1,14 @@
-import KeyValue
 import Paxos
 import Replica
 import Routing
-import Sharding
+import ShardState
 
 /// A shard of which one process has no replica, with its timers and its way to the network.
 final class RemoteLife {
     private unowned let life: NodeLife
     /// Nil once the process has ended.
     var shard: RemoteShard?
-    private var isTurnAsked = false
+    private var isIterationRequested = false
     private var wakeNumber = 0
 
     init(_ life: NodeLife, settings: ShardServer.Settings) {
@@ -40,10 +39,10 @@ extension RemoteLife: TimingPort {
     func random() -> UInt64 { life.node.random.next() }
 
     func requestIteration() {
-        guard !isTurnAsked else { return }
-        isTurnAsked = true
+        guard !isIterationRequested else { return }
+        isIterationRequested = true
         perform(at: life.simulation.now + life.node.random.span(1...30)) { remote in
-            remote.isTurnAsked = false
+            remote.isIterationRequested = false
             remote.shard?.endIteration()
         }
     }
@@ -51,7 +50,8 @@ extension RemoteLife: TimingPort {
     func wake(at instant: Instant) {
         wakeNumber += 1
         guard instant != .distantFuture else { return }
-        let due = max(life.node.clock.trueTime(of: instant), life.simulation.now + TimeSpan(nanoseconds: 1000))
-        perform(at: due) { [number = wakeNumber] remote in if remote.wakeNumber == number { remote.shard?.woke() } }
+        perform(at: life.node.wakeTime(for: instant)) { [number = wakeNumber] remote in
+            if remote.wakeNumber == number { remote.shard?.woke() }
+        }
     }
 }

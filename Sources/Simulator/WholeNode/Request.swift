@@ -62,6 +62,8 @@ struct Request {
         return request
     }
 
+    func expects(_ error: String?) -> Bool { expectedErrors.contains { error?.contains($0) ?? false } }
+
     var allFeatures: [Feature] {
         let own: [Feature] =
             switch way {

@@ -3,8 +3,8 @@ import Loops
 import NIOCore
 import NIOEmbedded
 import Paxos
-import Replica
 import Routing
+import Scripting
 import Sharding
 
 /// The production gateway and script engine of one process, on an embedded event loop that follows the node's clock.

@@ -1,11 +1,13 @@
+import Commands
 import FaultVFS
 import Gateway
-import KeyValue
 import NIOEmbedded
 import Node
 import Paxos
 import Replica
 import Routing
+import Scripting
+import ShardState
 import Sharding
 import Storage
 
@@ -34,10 +36,10 @@ final class SimulatedHost {
 
     /// A node opens the replicas that its map gives it, and those that it had before.
     func hasReplica(_ ordinal: Int) -> Bool {
-        isPlacedHere(ordinal) || !node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty
+        isAssignedHere(ordinal) || !node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty
     }
 
-    private func isPlacedHere(_ ordinal: Int) -> Bool {
+    private func isAssignedHere(_ ordinal: Int) -> Bool {
         simulation.group(ordinal, in: map).map { map.nodes(of: $0).contains(node.id) } ?? false
     }
 
@@ -48,7 +50,7 @@ final class SimulatedHost {
         }
     }
 
-    /// The map's own group comes behind the shards.
+    /// The map's own group comes after the shards.
     private func ordinal(ofGroup index: Int) -> Int { simulation.ordinal(of: (map.shards + [map.map])[index].id) }
 
     /// In the order of the map's shards.
@@ -95,24 +97,24 @@ final class SimulatedHost {
 
     func streamsChanged(with nodes: [NodeID]) {
         nodesWithStreams = nodes
-        front.gateway?.streamsChanged(with: nodes)
+        front.gateway?.scripts.streamsChanged(with: nodes)
     }
 
     // MARK: The map
 
     private func pollMap() {
-        after(node.random.span(200...1_000, unit: 1_000_000)) { [unowned self] in
+        after(node.random.milliseconds(200...1_000)) { [unowned self] in
             pollMap()
             guard simulation.now >= node.missesMapUntil, node.epoch + 1 < simulation.plan?.maps.count ?? 0 else { return }
             life.anyRouter?.map?.execute(.query(.get(key: Self.epochKey)), isLocal: true) { [weak self] reply in
                 guard case .outcome(.value(let bytes?)) = reply, let epoch = Int(String(decoding: bytes, as: UTF8.self)) else { return }
-                self?.after(.zero) { self?.takeUp(epoch) }
+                self?.after(.zero) { self?.adopt(epoch) }
             }
         }
     }
 
     /// Does nothing with a map that is no newer than the node's own.
-    func takeUp(_ epoch: Int) {
+    func adopt(_ epoch: Int) {
         guard epoch > node.epoch else { return }
         let former = map
         node.epoch = epoch
@@ -123,7 +125,7 @@ final class SimulatedHost {
             remotes[shard.ordinal]?.shard?.settings = shard.settings
             shard.openServer?.use(shard.settings)
         }
-        for ordinal in life.shards.indices where simulation.group(ordinal, in: former) == nil && isPlacedHere(ordinal) {
+        for ordinal in life.shards.indices where simulation.group(ordinal, in: former) == nil && isAssignedHere(ordinal) {
             guard open(ordinal) else { return }
         }
         life.anyRouter?.use(map, shards: executors)
@@ -145,15 +147,15 @@ final class SimulatedHost {
 }
 
 extension SimulatedHost: NodeHost {
-    func addReplica(ofShard place: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void) {
-        let ordinal = ordinal(ofGroup: place)
+    func addReplica(ofShard index: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void) {
+        let ordinal = ordinal(ofGroup: index)
         guard !retiring.contains(ordinal) else { return completion(.refused("BUSY the replica is being removed")) }
         if life.shards[ordinal].openServer == nil, open(ordinal) { route(ordinal) }
         completion(.done)
     }
 
-    func removeReplica(ofShard place: Int, completion: @escaping (AdministrationReply) -> Void) {
-        let ordinal = ordinal(ofGroup: place)
+    func removeReplica(ofShard index: Int, completion: @escaping (AdministrationReply) -> Void) {
+        let ordinal = ordinal(ofGroup: index)
         guard let report = life.shards[ordinal].openServer?.report else { return completion(.done) }
         guard report.isDispensable, retiring.insert(ordinal).inserted else { return completion(.refused("BUSY the replica is needed")) }
         route(ordinal)
@@ -193,6 +195,8 @@ private final class WeakExecutor: CommandExecutor {
         onCommand()
         target?.execute(command, isLocal: isLocal, completion: completion)
     }
+
+    var featureLevel: UInt16 { target?.featureLevel ?? 0 }
 
     func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {

@@ -8,7 +8,7 @@ final class WholeNodeRun {
     unowned let simulation: Simulation
     let plan: ClusterPlan
     let thinkTime: ClosedRange<Int64>
-    var meetings: Meetings
+    var overlaps: FeatureOverlaps
     /// Nil until the run begins.
     var wallClocks: WallClocks?
     /// The newest epoch that the map's group has.
@@ -40,19 +40,19 @@ final class WholeNodeRun {
         self.plan = plan
         random = SeededRandom(seed: simulation.options.seed, .programs)
         thinkTime = random.pick([5...120, 20...250, 20...250, 50...500])
-        meetings = Meetings(familyCount: plan.familyCount)
+        overlaps = FeatureOverlaps(familyCount: plan.familyCount)
     }
 
     func play() {
         let (options, faults) = (simulation.options, FaultSchedule(simulation))
         simulation.faults = faults
         wallClocks = WallClocks(simulation.nodes, mayBeSlow: faults.isCalm, &random)
-        let drawnLoad = random.span(3_000...7_000, unit: 1_000_000)
+        let drawnLoad = random.milliseconds(3_000...7_000)
         let load = options.omissions.loadMilliseconds.map { TimeSpan.milliseconds(Int64($0)) } ?? drawnLoad
         simulation.observe(
             .began(nodes: simulation.nodes.count, shards: simulation.cluster.shards.count - 1, loadMilliseconds: Int(load.milliseconds)))
-        for node in simulation.nodes { simulation.after(node.random.span(0...50, unit: 1_000_000)) { node.start() } }
-        simulation.run(for: random.span(300...1_000, unit: 1_000_000))
+        for node in simulation.nodes { simulation.after(node.random.milliseconds(0...50)) { node.start() } }
+        simulation.run(for: random.milliseconds(300...1_000))
         simulation.watchTables()
         let workloads = WorkloadKind.drawn(for: self, &random)
         startClient("loader") { [unowned self] in try loadScripts($0) }
@@ -77,7 +77,7 @@ final class WholeNodeRun {
         simulation.run(for: simulation.cluster.settings.requestTimeout)
         for node in simulation.nodes { finish(workloads.map { workload in start("audit") { try workload.audit($0, at: node) } }) }
         simulation.finish()
-        simulation.statistics.pairs = meetings.pairs
+        simulation.statistics.pairs = overlaps.pairs
     }
 
     func end() {
@@ -92,7 +92,7 @@ final class WholeNodeRun {
 
     private func start(_ name: String, _ body: @escaping (Program) throws -> Void) -> Program {
         let number = programs.count
-        let program = Program(self, name: "\(name) \(number)", random: SeededRandom(seed: simulation.options.seed, .program(number)), body)
+        let program = Program(self, name: "\(name) \(number)", random: SeededRandom(seed: simulation.options.seed, program: number), body)
         programs.append(program)
         return program
     }
@@ -105,7 +105,7 @@ final class WholeNodeRun {
     private func loadScripts(_ program: Program) throws {
         let connection = ClientConnection(program)
         scriptHash = try connection.insist(Request(keyless: ["SCRIPT", "LOAD", Request.loadedScript])).value.text
-        try connection.insist(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", Request.library]))
+        try connection.insist(Request(keyless: ["FUNCTION", "LOAD", "REplace", Request.library]))
         hasLibrary = true
     }
 
@@ -149,7 +149,7 @@ final class WholeNodeRun {
         return "\(prefix)\(tagCount)"
     }
 
-    /// A way that can carry so many commands.
+    /// Picks a kind of request that can carry `commandCount` commands.
     func way(_ program: Program, commandCount: Int = 1) -> Request.Way {
         var ways: [Request.Way] = [.transaction, .transactionWithEcho, .script, .script, .scriptInTransaction]
         if commandCount == 1 { ways += [.plain, .plain, .plain, .plain, .plain] }
@@ -177,17 +177,16 @@ final class WholeNodeRun {
         case .refused: simulation.statistics.definiteFailures += 1
         case .unknown: simulation.statistics.indeterminateFailures += 1
         }
-        let isExpected =
-            response.isAborted || response.error.map { error in request.expectedErrors.contains { error.contains($0) } } ?? false
+        let isExpected = response.isAborted || request.expects(response.error)
         guard response.isDone || isExpected, request.commands[0][0] != "DECREE" else { return }
         let families = request.keys.first?.utf8.first.map { [Int($0) - Int(UInt8(ascii: "a"))] }
-        meetings.add(request.allFeatures + features, families: families, from: response.sentAt, to: response.answeredAt)
+        overlaps.add(request.allFeatures + features, families: families, from: response.sentAt, to: response.answeredAt)
     }
 
     /// Records something that happens to one group, or to all, at this moment.
     func record(_ feature: Feature, ordinal: Int? = nil) {
         let group = ordinal.flatMap { simulation.group($0, in: plan.maps[epoch]) }
         guard group?.id != ClusterDescription.mapID else { return }
-        meetings.add([feature], families: group.map { plan.families(in: $0.keys) }, from: simulation.now, to: simulation.now)
+        overlaps.add([feature], families: group.map { plan.families(in: $0.keys) }, from: simulation.now, to: simulation.now)
     }
 }

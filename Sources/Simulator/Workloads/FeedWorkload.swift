@@ -1,5 +1,4 @@
 import Paxos
-import RESP
 import Replica
 
 /// A list is capped or replaced as fast as its shard allows, while a split copies it. The split has to end, and the list to stay whole.

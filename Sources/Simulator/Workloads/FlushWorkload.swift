@@ -1,4 +1,3 @@
-import RESP
 import Sharding
 
 /// A client writes keys of every family into a database of its own, and empties it. The keys are gone then. The other workloads check that

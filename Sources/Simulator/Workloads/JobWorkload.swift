@@ -1,5 +1,4 @@
 import Paxos
-import RESP
 
 /// A job queue in a list, sorted set, set or stream. Workers take jobs with plain pops, with blocking ones, and with scripts that read and
 /// then remove. Each job is taken once, and a worker finds one if the queue is certainly not empty.

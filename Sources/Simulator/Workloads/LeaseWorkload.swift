@@ -1,5 +1,4 @@
 import Paxos
-import RESP
 import Sharding
 
 /// Clients renew the TTL of a key, or of fields, in time. What they renew lives on, and no node announces it as expired.
@@ -8,7 +7,7 @@ final class LeaseWorkload: NodeWorkload {
     /// Until when each key lives, if no clock has an error. A client gives a key up once that time has passed.
     private var livesUntil: [String: Instant] = [:]
 
-    /// A new leader may have heard of the group's time late.
+    /// A new leader may have learnt the group's time late.
     private static let delay: TimeSpan = .milliseconds(200)
 
     init(_ space: Keyspace) { self.space = space }
@@ -25,7 +24,7 @@ final class LeaseWorkload: NodeWorkload {
     }
 
     private func hold(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, lifetime) = (space.key(space.run.newTag("lease")), program.random.pick([600, 900, 1_500] as [Int64]))
+        let (key, lifetime) = (space.newKey("lease"), program.random.pick([600, 900, 1_500] as [Int64]))
         let fields = (0..<program.random.pick([1, 6, 20])).map { "f\($0)" }
         let (create, renew) =
             switch program.random.below(3) {

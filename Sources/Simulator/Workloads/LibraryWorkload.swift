@@ -1,5 +1,3 @@
-import RESP
-
 /// A client replaces a function library again and again. Every shard then has the new version, also one whose keys are just arriving.
 final class LibraryWorkload: NodeWorkload {
     private let space: Keyspace
@@ -15,7 +13,7 @@ final class LibraryWorkload: NodeWorkload {
             if acknowledged == nil || program.random.isTrue(perMille: 300) {
                 version += 1
                 let source = "#!lua name=versioned\nredis.register_function('version', function() return \(version) end)"
-                if try connection.send(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source])).isDone {
+                if try connection.send(Request(keyless: ["FUNCTION", "LOAD", "REplace", source])).isDone {
                     acknowledged = version
                 } else {
                     partial.insert(version)

@@ -1,5 +1,4 @@
 import Paxos
-import RESP
 import Sharding
 
 /// A script takes a lock only if `KEYS`, `SCAN` or `DBSIZE` finds no holder. Scripts are atomic, so there is never more than one.

@@ -2,8 +2,9 @@ import Gateway
 import RESP
 import Sharding
 
-/// Sends keys, values, commands, transactions and libraries near their limits, which the run has scaled down. What is within a limit works, and
-/// what is beyond it is refused whole. `ShardLife` checks that no accepted request becomes an entry that a message can't carry.
+/// Sends keys, values, commands, transactions and libraries near their limits, which the run has scaled down. A request within a limit
+/// succeeds, and a request beyond it is refused whole. `ShardLife` checks that no accepted request becomes an entry that a message can't
+/// carry.
 final class SizeWorkload: NodeWorkload {
     private let space: Keyspace
     private let settings: ClusterSettings
@@ -52,7 +53,7 @@ final class SizeWorkload: NodeWorkload {
     }
 
     private func sendValue(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, excess) = (space.key(space.run.newTag("value")), program.random.pick([-1, 0, 1]))
+        let (key, excess) = (space.newKey("value"), program.random.pick([-1, 0, 1]))
         let value = padded(key, to: settings.valueBytesMax + excess)
         let (write, take) = program.random.pick([("SET", "GETDEL"), ("RPUSH", "LPOP"), ("SADD", "SPOP")])
         guard try send(Request([write, key, value], space.run.way(program)), isWithin: excess <= 0, program, connection).isDone else {
@@ -73,7 +74,7 @@ final class SizeWorkload: NodeWorkload {
     }
 
     private func sendLargeCommand(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, element) = (space.key(space.run.newTag("large")), padded("", to: 500))
+        let (key, element) = (space.newKey("large"), padded("", to: 500))
         let count = commandBytesMax / 500 + program.random.pick([-8, -1, 0, 1, 40])
         let request = Request(["RPUSH", key] + Array(repeating: element, count: count), space.run.way(program))
         try sendWhole(request, ["LLEN", key], count, program, connection)
@@ -81,21 +82,21 @@ final class SizeWorkload: NodeWorkload {
 
     /// A dump is shorter than the elements that it stands for.
     private func sendDumps(_ program: Program, _ connection: ClientConnection) throws {
-        let (source, key, count) = (space.key(space.run.newTag("source")), space.key(space.run.newTag("restored")), 60)
+        let (source, key, count) = (space.newKey("source"), space.newKey("restored"), 60)
         let commands = [["ZADD", source] + (0..<count).flatMap { ["\($0)", "\($0)"] }, ["DUMP", source], ["DEL", source]]
         guard case .bulk(let dump)? = try connection.send(Request(.transaction, keys: [source], commands)).values.dropFirst().first else {
             return
         }
         let copies = commandBytesMax / (dump.count + 60) * program.random.pick([20, 50, 95]) / 100
         var request = Request(
-            .transaction, keys: [key], Array(repeating: ["RESTORE", key, "0", Request.payloadWord, "REPLACE"], count: copies))
+            .transaction, keys: [key], Array(repeating: ["RESTORE", key, "0", Request.payloadWord, "REplace"], count: copies))
         request.payload = dump
         try sendWhole(request, ["ZCARD", key], count, program, connection)
     }
 
     /// A pop whose reply no message can carry has to leave the elements where they are.
     private func popMuch(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, element) = (space.key(space.run.newTag("popped")), padded("", to: settings.valueBytesMax))
+        let (key, element) = (space.newKey("popped"), padded("", to: settings.valueBytesMax))
         let count = 2 * commandBytesMax / settings.valueBytesMax + program.random.pick([-2, 1])
         let pushes = try connection.send(Array(repeating: Request(["RPUSH", key, element]), count: count))
         let pop = try send(Request(["LPOP", key, "\(count)"]).expecting("more than one node sends"), isWithin: nil, program, connection)
@@ -108,7 +109,7 @@ final class SizeWorkload: NodeWorkload {
 
     /// A script may read more than a reply to its client's node could carry. Its entry has to deliver just what it has read.
     private func readGroupInScript(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, value) = (space.key(space.run.newTag("stream")), padded("", to: settings.valueBytesMax))
+        let (key, value) = (space.newKey("stream"), padded("", to: settings.valueBytesMax))
         let additions = Array(repeating: Request(["XADD", key, "*", "f", value]), count: commandBytesMax / settings.valueBytesMax + 2)
         let creation = Request(.plain, keys: [key], [["XGROUP", "CREATE", key, "g", "0", "MKSTREAM"]])
         guard try connection.send([creation] + additions).allSatisfy(\.isDone) else { return }
@@ -134,7 +135,7 @@ final class SizeWorkload: NodeWorkload {
         let percent = program.random.pick([40, 95, 105, 250])
         let source = padded(
             "#!lua name=large\nredis.register_function('large', function() return 1 end)\n-- ", to: commandBytesMax * percent / 100)
-        _ = try send(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source]), isWithin: percent < 50 ? true : nil, program, connection)
+        _ = try send(Request(keyless: ["FUNCTION", "LOAD", "REplace", source]), isWithin: percent < 50 ? true : nil, program, connection)
     }
 
     /// The other workloads find a shard that has stopped.

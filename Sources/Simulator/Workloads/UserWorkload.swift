@@ -1,12 +1,11 @@
 import Paxos
-import RESP
 
 /// A user has rights to some keys. It reaches no other key in any way, and gets nothing from a key whose right it has lost while it waited.
 final class UserWorkload: NodeWorkload {
     private let space: Keyspace
     private let login = ["limited", "password"]
 
-    static let everybody = "user default on nopass ~* &* +@all"
+    static let defaultUser = "user default on nopass ~* &* +@all"
 
     init(_ space: Keyspace) { self.space = space }
 
@@ -20,7 +19,7 @@ final class UserWorkload: NodeWorkload {
 
     private func grant(_ patterns: [String], at node: SimulatedNode) {
         let keys = patterns.map { "~" + space.key($0) }.joined(separator: " ")
-        node.usersText = "\(Self.everybody)\nuser \(login[0]) on >\(login[1]) \(keys) +@all"
+        node.usersText = "\(Self.defaultUser)\nuser \(login[0]) on >\(login[1]) \(keys) +@all"
         space.run.simulation.after(.zero) { node.life?.perform { node.life?.host?.front.useUsers() } }
     }
 
@@ -37,7 +36,7 @@ final class UserWorkload: NodeWorkload {
 
     private func loseRight(_ program: Program, _ connection: ClientConnection) throws {
         guard try connection.send(Request(keyless: ["PING"])).isDone, let node = connection.node else { return }
-        let key = space.key(space.run.newTag("queue"))
+        let key = space.newKey("queue")
         var isOver = false
         space.run.startClient("revoker") { [self] revoker in
             try revoker.sleep(milliseconds: 50...200)

@@ -1,6 +1,3 @@
-import Paxos
-import RESP
-
 /// A client watches a key, changes it over another connection, and then sends its transaction. The transaction must not happen, even if the key
 /// looks as it did before, or lies in another shard.
 final class WatchWorkload: NodeWorkload {
@@ -19,7 +16,7 @@ final class WatchWorkload: NodeWorkload {
     }
 
     private func watch(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, other) = (space.key(space.run.newTag("watched")), space.connection(program))
+        let (key, other) = (space.newKey("watched"), space.connection(program))
         let changes: [[String]] = program.random.pick([
             [["SET", key, "1"]], [["SET", key, "1"], ["DEL", key]], [["SET", key, "1", "PX", "1"]], [["RPUSH", key, "1"], ["LPOP", key]],
             [["HSET", key, "f", "1"], ["HDEL", key, "f"]],

@@ -1,5 +1,3 @@
-import RESP
-
 /// Rate limits: short-lived counters in strings, hashes and fields. Each is written together with its TTL, so none is ever found without one.
 /// No time passes for keys within a script or a transaction.
 final class WindowWorkload: NodeWorkload {
@@ -42,7 +40,7 @@ final class WindowWorkload: NodeWorkload {
     /// The check at the end of the run finds those that do not expire.
     private func makeHashes(_ program: Program, _ connection: ClientConnection) throws {
         let requests = (0..<3).map { _ in
-            let key = space.key(space.run.newTag("h"))
+            let key = space.newKey("h")
             return Request(
                 .transaction, keys: [key], [["HINCRBY", key, "calls", "1"], ["PEXPIRE", key, "\(1 + program.random.below(300))"]])
         }
@@ -51,7 +49,7 @@ final class WindowWorkload: NodeWorkload {
 
     /// Most fields are deleted before they expire. A copy that has missed the deletion must not expire them.
     private func thinOutFields(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, fields) = (space.key(space.run.newTag("many")), (0..<20).map { "f\($0)" })
+        let (key, fields) = (space.newKey("many"), (0..<20).map { "f\($0)" })
         let lifetime = 200 + program.random.below(600)
         let commands = [
             ["HSET", key] + fields.flatMap { [$0, "1"] }, ["HPEXPIRE", key, "\(lifetime)", "FIELDS", "\(fields.count)"] + fields,

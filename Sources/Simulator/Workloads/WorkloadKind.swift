@@ -1,9 +1,7 @@
-import Paxos
-
 /// Clients of whole nodes that check their own answers. They know only what `docs/commands.md` promises.
 protocol NodeWorkload: AnyObject {
     func start()
-    /// Checks the final state through one node. It runs for each node in turn, without faults or load.
+    /// Checks the final state through one node. It runs once for each node, without faults or load.
     func audit(_ program: Program, at node: SimulatedNode) throws
 }
 
@@ -15,6 +13,7 @@ struct Keyspace {
     /// No other workload has it.
     let name: String
 
+    func newKey(_ prefix: String) -> String { key(run.newTag(prefix)) }
     func key(_ suffix: String, family: Int? = nil) -> String { "\(ClusterPlan.letter(family ?? self.family)):\(name):\(suffix)" }
 
     func connection(_ program: Program, at node: SimulatedNode? = nil) -> ClientConnection {

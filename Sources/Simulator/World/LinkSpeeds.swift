@@ -3,7 +3,6 @@ import Paxos
 /// Computes when bytes leave the far end of a link. Bytes on a stream wait for everything that streams have sent before. A datagram is
 /// small, and passes between a stream's packets.
 struct LinkSpeeds {
-    typealias Link = SimulatedNetwork.Link
 
     private static let usualBytesPerSecond: Int64 = 100_000_000
     /// The speeds of slow links, in bytes per second.
@@ -23,8 +22,6 @@ struct LinkSpeeds {
 
     mutating func set(_ bytesPerSecond: Int64, _ link: Link) { slow[link] = bytesPerSecond }
 
-    func datagramTime(_ byteCount: Int, _ link: Link) -> TimeSpan { time(byteCount, link) }
-
     /// The time from now until the last of these bytes has left the link.
     mutating func streamTime(_ byteCount: Int, _ link: Link, at now: Instant) -> TimeSpan {
         let end = max(now, freeAt[link] ?? now) + time(byteCount, link)
@@ -35,7 +32,8 @@ struct LinkSpeeds {
     /// Bytes that had not left yet are lost with their connection.
     mutating func connectionBroke(_ link: Link) { freeAt[link] = nil }
 
-    private func time(_ byteCount: Int, _ link: Link) -> TimeSpan {
+    /// How long these bytes take on an idle link.
+    func time(_ byteCount: Int, _ link: Link) -> TimeSpan {
         TimeSpan(nanoseconds: Int64(byteCount) * 1_000_000_000 / (slow[link] ?? Self.usualBytesPerSecond))
     }
 }

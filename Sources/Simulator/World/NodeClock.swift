@@ -32,7 +32,7 @@ final class NodeClock {
     }
 
     /// The machine has started.
-    func beginAnew(at now: Instant) { begun = total(at: now) }
+    func restart(at now: Instant) { begun = total(at: now) }
 
     func local(_ instant: Instant) -> Instant { Instant(nanoseconds: total(at: instant) - begun) }
 

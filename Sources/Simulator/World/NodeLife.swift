@@ -1,5 +1,4 @@
 import FaultVFS
-import KeyValue
 import Paxos
 import Replica
 import Routing
@@ -29,7 +28,7 @@ final class NodeLife {
     private(set) var isOver = false
     private(set) var isPaused = false
     private var backlog: [() -> Void] = []
-    /// Read transactions that someone keeps open in a shell.
+    /// Read transactions that an operator keeps open in a shell.
     private var readers: [LongReader] = []
 
     init(node: SimulatedNode, number: UInt64) throws(StorageError) {
@@ -146,7 +145,7 @@ final class NodeLife {
         isPaused = true
     }
 
-    func goOn() {
+    func resume() {
         guard isPaused else { return }
         simulation.note("\(node.id) goes on")
         isPaused = false

@@ -8,48 +8,25 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
     package init(seed: UInt64) { numbers = SplitMix64(seed: seed) }
 
     /// A generator for one purpose. Drawing from it does not change what the others yield.
-    init(seed: UInt64, _ stream: Stream) {
+    init(seed: UInt64, _ stream: Stream) { self.init(seed: seed, stream: stream.rawValue) }
+    init(seed: UInt64, strike index: Int) { self.init(seed: seed, stream: 1 << 32 + UInt64(index)) }
+    init(seed: UInt64, node: NodeID) { self.init(seed: seed, stream: 2 << 32 + UInt64(node.rawValue)) }
+    init(seed: UInt64, client index: Int, at node: NodeID) {
+        self.init(seed: seed, stream: 3 << 32 + UInt64(index) << 16 + UInt64(node.rawValue))
+    }
+    init(seed: UInt64, program index: Int) { self.init(seed: seed, stream: 4 << 32 + UInt64(index)) }
+
+    private init(seed: UInt64, stream: UInt64) {
         var streams = SeededRandom(seed: seed &* 31 &+ 7)
-        var own = SeededRandom(seed: streams.next() ^ stream.number)
+        var own = SeededRandom(seed: streams.next() ^ stream)
         numbers = SplitMix64(seed: own.next())
     }
 
-    enum Stream {
-        case cluster, limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
+    /// Tests and planted bugs name seeds, so a stream keeps its number: add new ones at the end.
+    enum Stream: UInt64 {
+        case cluster = 1
+        case limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
         case maps, formerRelease, plan, programs, wholeNode
-        case program(Int)
-        /// The effects of one strike of the fault schedule.
-        case strike(Int)
-        case node(NodeID)
-        case client(Int, NodeID)
-
-        fileprivate var number: UInt64 {
-            switch self {
-            case .cluster: 1
-            case .limits: 2
-            case .network: 3
-            case .faults: 4
-            case .play: 5
-            case .releases: 6
-            case .lastingCut: 7
-            case .absence: 8
-            case .speeds: 9
-            case .judgement: 10
-            case .members: 11
-            case .transfers: 12
-            case .lulls: 13
-            case .witnesses: 14
-            case .maps: 15
-            case .formerRelease: 16
-            case .plan: 17
-            case .programs: 18
-            case .wholeNode: 19
-            case .program(let index): 4 << 32 + UInt64(index)
-            case .strike(let index): 1 << 32 + UInt64(index)
-            case .node(let id): 2 << 32 + UInt64(id.rawValue)
-            case .client(let index, let id): 3 << 32 + UInt64(index) << 16 + UInt64(id.rawValue)
-            }
-        }
     }
 
     package mutating func next() -> UInt64 { numbers.next() }
@@ -62,6 +39,8 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         let width = UInt64((range.upperBound - range.lowerBound) * unit + 1)
         return TimeSpan(nanoseconds: range.lowerBound * unit + Int64(next() % width))
     }
+
+    mutating func milliseconds(_ range: ClosedRange<Int64>) -> TimeSpan { span(range, unit: 1_000_000) }
 
     package mutating func pick<Element>(_ elements: [Element]) -> Element { elements[below(elements.count)] }
 }

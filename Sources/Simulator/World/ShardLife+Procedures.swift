@@ -1,6 +1,7 @@
-import KeyValue
-import Paxos
+import Commands
 import Replica
+import Rows
+import ShardState
 
 /// Carries out one kind of procedure: it adds one to a number. Lua itself is not simulated.
 extension ShardLife: ProcedurePort {
@@ -15,18 +16,16 @@ extension ShardLife: ProcedurePort {
                 let text = [UInt8](String(number).utf8)
                 let transaction = Transaction(
                     conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)],
-                    commands: [.mutation(.increment(key: key, by: 1))], reply: text)
-                completion(
-                    ProcedureResult(
-                        transaction: transaction, written: [(key, FoundRow(content: .string(text), expiresAt: row?.expiresAt))],
-                        deletesAll: false))
+                    commands: [.mutation(.write(Increment(key: key, by: 1)))], reply: text)
+                let written = FoundRow(content: .string(text), expiresAt: row?.expiresAt)
+                completion(ProcedureResult(transaction: transaction, written: [(key, written)], deletesAll: false))
             }
         }
     }
 
     private func afterAWhile(_ body: @escaping () -> Void) {
         let microseconds = node.random.isTrue(perMille: 100) ? 1_000...300_000 : 10...2_000 as ClosedRange<Int64>
-        simulation.after(node.random.span(microseconds, unit: 1_000)) { [weak self] in
+        simulation.after(node.random.span(microseconds)) { [weak self] in
             guard let self, !isOver else { return }
             life.perform(body)
         }

@@ -1,9 +1,9 @@
 import FaultVFS
 import Gateway
-import KeyValue
 import Paxos
 import Replica
 import Routing
+import ShardState
 import Sharding
 import Storage
 
@@ -15,10 +15,9 @@ final class ShardLife {
     /// Nil without a replica.
     private(set) var openServer: ShardServer?
     private var stores: OpenReplica?
-    private var ledgerThread: VirtualThread?
-    private var tableThread: VirtualThread?
+    /// Those of the ledger, the table, its writer and the snapshots.
+    private var threads: [VirtualThread] = []
     private var writerThread: VirtualThread?
-    private var snapshotThread: VirtualThread?
     private var commitUnderWay: LedgerWrite?
     private var powerLossCheck = PowerLossCheck()
     /// Up to here the ledger may be compacted.
@@ -26,11 +25,11 @@ final class ShardLife {
     /// A snapshot is being installed. Only at the end is it known which table the ledger names.
     private(set) var isInstalling = false
 
-    private var isTurnAsked = false
+    private var isIterationRequested = false
     private var wakeNumber: UInt64 = 0
     private var wakesAt = Instant.distantFuture
     // Counters that detect a shard that spins without progress.
-    private var idleTurns = 0
+    private var idleIterations = 0
     private var windowStart = Instant.zero
     private var windowWakes = 0
     private(set) var recovered = ""
@@ -48,7 +47,12 @@ final class ShardLife {
     var isWitness: Bool { simulation.isWitness(node, shard: ordinal) }
     /// The number in the name of the table's file.
     var tableGeneration: UInt64 = 1
-    var place: String { "\(node.id)/\(description.name)" }
+    var label: String { "\(node.id)/\(description.name)" }
+
+    var ledgerPath: String { simulation.ledgerPath(ofShard: ordinal) }
+    var tablePath: String { simulation.tablePath(ofShard: ordinal, generation: tableGeneration) }
+    /// Nil if the ledger can't be read at the moment.
+    private var ledgerPoints: LedgerPoints? { simulation.peek(at: node) { try? LedgerPoints(path: ledgerPath, vfs: life.vfs.name) } }
 
     var server: ShardServer {
         guard let openServer else { preconditionFailure("a shard is used once it is open") }
@@ -85,38 +89,27 @@ final class ShardLife {
         if let failure = life.reports.failure { throw failure }
         recovered =
             "\(description.name) promised \(stores.state.promise), chosen \(stores.state.chosenUpTo), \(stores.state.entries.count) more"
-        let problems = simulation.peek(at: node) {
-            simulation.checkRecovered(stores.state, appliedUpTo: stores.appliedUpTo, of: self)
-        }
-        for problem in problems {
-            simulation.fail("\(problem) (\(place))")
-        }
-        if stores.appliedUpTo < stores.state.compactedUpTo,
-            let points = simulation.peek(at: node, { try? LedgerPoints(path: simulation.ledgerPath(ofShard: ordinal), vfs: life.vfs.name) })
-        {
-            powerLossCheck.beginsWithoutTable(points)
-        }
-        ledgerThread.file = node.fileCheck(simulation.ledgerPath(ofShard: ordinal))
-        writerThread.file = node.fileCheck(simulation.tablePath(ofShard: ordinal, generation: tableGeneration))
+        let problems = simulation.peek(at: node) { simulation.checkRecovered(stores.state, appliedUpTo: stores.appliedUpTo, of: self) }
+        problems.forEach(check)
+        if stores.appliedUpTo < stores.state.compactedUpTo, let ledgerPoints { powerLossCheck.points = ledgerPoints }
+        ledgerThread.file = node.fileCheck(ledgerPath)
+        writerThread.file = node.fileCheck(tablePath)
         for file in [ledgerThread.file, writerThread.file] {
-            file?.lifeBegins()
+            file?.processStarted()
             check(file?.logProblem(since: bytesBefore))
         }
         ledgerThread.inspect = { [unowned self] in inspectLedger() }
         self.stores = stores
-        self.ledgerThread = ledgerThread
-        self.tableThread = tableThread
         self.writerThread = writerThread
-        self.snapshotThread = snapshotThread
+        threads = [ledgerThread, tableThread, writerThread, snapshotThread]
         let server = ShardServer(
-            settings: settings,
-            recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo, aloneSince: node.lastLifeEndedAt,
-            ledger: self, table: self, snapshots: self, procedures: life.host?.procedurePort(settings) ?? self, network: self, timing: self,
-            client: ShardClients.init, elections: life.elections,
-            leases: node.supportedLevel > .first ? life.leases : nil, ordinal: ordinal)
+            settings: settings, recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo,
+            aloneSince: node.lastLifeEndedAt, ledger: self, table: self, snapshots: self,
+            procedures: life.host?.procedurePort(settings) ?? self, network: self, timing: self, client: ShardClients.init,
+            elections: life.elections, leases: node.supportedLevel > .first ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice { simulation.leads(ballot, shard: ordinal) }
-            simulation.note("\(place) \(notice)")
+            simulation.note("\(label) \(notice)")
         }
         if description.id != ClusterDescription.mapID { server.onChanges = { [weak life] in life?.host?.front.gateway?.changed($0) } }
         openServer = server
@@ -124,33 +117,27 @@ final class ShardLife {
 
     /// Nil if the file can't be read at the moment.
     func beginReading(ofTable: Bool) -> LongReader? {
-        let path =
-            ofTable
-            ? simulation.tablePath(ofShard: ordinal, generation: tableGeneration) : simulation.ledgerPath(ofShard: ordinal)
+        let (path, limits) = (ofTable ? tablePath : ledgerPath, simulation.limits.storage)
         guard let reader = try? LongReader(path: path, vfs: life.vfs.name) else { return nil }
-        node.fileCheck(path).readerComes(
-            framesMax: ofTable ? simulation.limits.storage.tableFramesMax : simulation.limits.storage.ledgerFramesMax)
+        node.fileCheck(path).readerOpened(framesMax: ofTable ? limits.tableFramesMax : limits.ledgerFramesMax)
         return reader
     }
 
-    private func check(_ problem: String?) {
-        if let problem { simulation.fail("\(problem) (\(place))") }
-    }
+    /// Reports a violation at this replica, if there is one.
+    func check(_ problem: String?) { if let problem { simulation.fail("\(problem) (\(label))") } }
 
-    /// A client's command is a reason for a turn, also where it is refused at once.
-    func tookCommand() { idleTurns = 0 }
+    /// A client's command is a reason for an event loop iteration, also where it is refused at once.
+    func tookCommand() { idleIterations = 0 }
 
     func completed(_ event: StorageEvent) {
-        idleTurns = 0
+        idleIterations = 0
         if case .ledgerCommitted = event, let write = commitUnderWay {
             commitUnderWay = nil
             check(node.acceptors[ordinal].synced(write, &simulation.votes[ordinal]))
-            simulation.note("\(place) has synced write \(write.number)")
+            simulation.note("\(label) has synced write \(write.number)")
         }
-        if case .hashed(let hash) = event, !isWitness, node.damage?.wrongRows[ordinal] == nil,
-            let problem = simulation.tableHashes[ordinal].note(hash, of: simulation.chosen[ordinal])
-        {
-            simulation.fail("\(problem) (\(place))")
+        if case .hashed(let hash) = event, !isWitness, node.damage?.wrongRows[ordinal] == nil {
+            check(simulation.tableHashes[ordinal].note(hash, of: simulation.chosen[ordinal]))
         }
         if case .snapshotInstalled(let snapshot) = event { installed(snapshot) }
         if case .snapshotRefused = event { isInstalling = false }
@@ -160,14 +147,14 @@ final class ShardLife {
 
     /// Checks compaction, but only while the ledger may change its compacted slot or the table that it names.
     private func inspectLedger() {
-        guard isInstalling || compactionAllowed > powerLossCheck.compactedUpTo else { return }
+        guard isInstalling || compactionAllowed > powerLossCheck.points.compactedUpTo else { return }
         do {
             let problem = try simulation.peek(at: node) {
                 try powerLossCheck.problem(simulation, ordinal, node.disk, vfs: life.vfs.name) { node.checkRandom.next() }
             }
             check(problem)
         } catch {
-            simulation.fail("tables: the ledger can't be read: \(error) (\(place))")
+            check("tables: the ledger can't be read: \(error)")
         }
     }
 
@@ -175,17 +162,16 @@ final class ShardLife {
     private func installed(_ snapshot: InstalledSnapshot) {
         isInstalling = false
         node.acceptors[ordinal].installed(snapshot.slot)
-        let path = simulation.ledgerPath(ofShard: ordinal)
-        guard let ledger = simulation.peek(at: node, { try? LedgerPoints(path: path, vfs: life.vfs.name) }) else { return }
-        tableGeneration = ledger.tableGeneration
-        writerThread?.file = node.fileCheck(simulation.tablePath(ofShard: ordinal, generation: tableGeneration))
-        writerThread?.file?.lifeBegins()
+        guard let ledgerPoints else { return }
+        tableGeneration = ledgerPoints.tableGeneration
+        writerThread?.file = node.fileCheck(tablePath)
+        writerThread?.file?.processStarted()
         simulation.whole?.record(.snapshot, ordinal: ordinal)
         simulation.count(isWitness ? "witness skips slots" : "snapshot installed")
     }
 
     func received(_ envelope: Envelope) {
-        idleTurns = 0
+        idleIterations = 0
         guard openServer != nil else { return life.host?.received(envelope, ordinal: ordinal) ?? () }
         // Before the group exists, other nodes have no replica of it.
         if life.host == nil, simulation.votes[ordinal].configurations.isEmpty, !simulation.cluster.nodes(of: description).contains(node.id)
@@ -202,40 +188,30 @@ final class ShardLife {
     }
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
-        idleTurns = 0
+        idleIterations = 0
         life.host?.received(message, from: sender, ordinal: ordinal)
         openServer?.received(message, from: sender)
     }
 
-    func fetchStorageWork() {
-        ledgerThread?.fetch()
-        tableThread?.fetch()
-        writerThread?.fetch()
-        snapshotThread?.fetch()
-    }
+    func fetchStorageWork() { for thread in threads { thread.fetch() } }
 
     func end() {
         isOver = true
-        ledgerThread?.drop()
-        tableThread?.drop()
-        writerThread?.drop()
-        snapshotThread?.drop()
+        for thread in threads { thread.drop() }
     }
 
     /// Breaks reference cycles: server and ports refer to each other, and the server holds the files.
     func release() {
         openServer = nil
         stores = nil
-        ledgerThread = nil
-        tableThread = nil
+        threads = []
         writerThread = nil
-        snapshotThread = nil
     }
 }
 
 extension ShardLife: LedgerPort, TablePort {
     func commit(_ write: LedgerWrite) {
-        if commitUnderWay != nil { simulation.fail("ports: \(place) has two writes under way") }
+        if commitUnderWay != nil { simulation.fail("ports: \(label) has two writes under way") }
         commitUnderWay = write
         check(simulation.levelProblem(write.entries, shard: ordinal))
         check(simulation.sizeProblem(write.entries))
@@ -247,9 +223,7 @@ extension ShardLife: LedgerPort, TablePort {
     func read(_ request: LedgerRead) { stores?.ledger.read(request) }
 
     func apply(_ entries: [SlottedEntry]) {
-        for row in entries {
-            check(simulation.checkMayBeApplied(row, ofShard: ordinal, by: node))
-        }
+        for row in entries { check(simulation.checkMayBeApplied(row, ofShard: ordinal, by: node)) }
         stores?.table.apply(entries)
     }
 
@@ -280,25 +254,25 @@ extension ShardLife: NetworkPort {
 
     func send(_ envelope: Envelope, shard: ShardID) {
         if node.damage?.lost.contains(ordinal) ?? false, envelope.message.isVote, !simulation.isKnown(node, shard: ordinal) {
-            simulation.fail("votes: \(place) has lost its ledger, or what it held, and says \(envelope.message)")
+            simulation.fail("votes: \(label) has lost its ledger, or what it held, and says \(envelope.message)")
         }
-        if let problem = simulation.leases[ordinal].says(envelope.message, by: node.acceptors[ordinal].voter), simulation.areLeasesSafe {
+        if let problem = simulation.leases[ordinal].sends(envelope.message, by: node.acceptors[ordinal].voter), simulation.areLeasesSafe {
             simulation.fail("\(problem) (\(description.name))")
         }
         if case .handover = envelope.message, simulation.isWitness(simulation.node(envelope.to.node), shard: ordinal) {
-            simulation.fail("witnesses: \(place) hands leadership over to one")
+            simulation.fail("witnesses: \(label) hands leadership over to one")
         }
         if case .heartbeat = envelope.message { simulation.checkLease(ordinal, of: server) }
-        check(node.acceptors[ordinal].says(envelope.message, &simulation.votes[ordinal]))
+        check(node.acceptors[ordinal].sends(envelope.message, &simulation.votes[ordinal]))
         simulation.network.send(envelope, shard: shard, from: node)
-        simulation.faults?.said(envelope.message, by: node, shard: ordinal)
+        simulation.faults?.sent(envelope.message, by: node, shard: ordinal)
     }
 
     func send(_ message: ServiceMessage, to receiver: NodeID, shard: ShardID) {
-        if isWitness, message.needsRows { simulation.fail("witnesses: \(place) has no rows, and sends \(message)") }
+        if isWitness, message.needsRows { simulation.fail("witnesses: \(label) has no rows, and sends \(message)") }
         check(simulation.sizeProblem(message, to: receiver, shard: ordinal))
         simulation.network.send(message, shard: shard, from: node, to: receiver)
-        simulation.faults?.said(message, by: node)
+        simulation.faults?.sent(message, by: node)
     }
 }
 
@@ -316,29 +290,32 @@ extension ShardLife: TimingPort {
     }
 
     func requestIteration() {
-        guard !isTurnAsked else { return }
-        isTurnAsked = true
-        simulation.after(node.random.span(1...30)) { [weak self] in
-            guard let self, !isOver else { return }
-            life.perform { [weak self] in
-                guard let self, openServer != nil else { return }
-                isTurnAsked = false
-                idleTurns += 1
-                if idleTurns > 200 { simulation.fail("progress: \(place) asks for turn after turn, and nothing happens") }
-                server.endIteration()
-                check(simulation.loadCheck.problem(server.load))
-            }
-        }
+        guard !isIterationRequested else { return }
+        isIterationRequested = true
+        perform(at: simulation.now + node.random.span(1...30)) { $0.iterate() }
+    }
+
+    private func iterate() {
+        guard openServer != nil else { return }
+        isIterationRequested = false
+        idleIterations += 1
+        if idleIterations > 200 { simulation.fail("progress: \(label) requests one iteration after another, and nothing happens") }
+        server.endIteration()
+        check(simulation.loadCheck.problem(server.load))
     }
 
     func wake(at instant: Instant) {
         wakeNumber += 1
         wakesAt = instant
-        let number = wakeNumber
         guard instant != .distantFuture else { return }
-        simulation.agenda.add(at: max(node.clock.trueTime(of: instant), simulation.now + TimeSpan(nanoseconds: 1000))) { [weak self] in
+        perform(at: node.wakeTime(for: instant)) { [wakeNumber] in $0.woke(wakeNumber) }
+    }
+
+    /// Runs `body` on the event loop at this true time, unless the replica is gone by then.
+    private func perform(at instant: Instant, _ body: @escaping (ShardLife) -> Void) {
+        simulation.agenda.add(at: instant) { [weak self] in
             guard let self, !isOver else { return }
-            life.perform { [weak self] in self?.woke(number) }
+            life.perform { [weak self] in self.map(body) }
         }
     }
 
@@ -352,7 +329,7 @@ extension ShardLife: TimingPort {
             windowWakes = 0
         }
         windowWakes += 1
-        if windowWakes > 500 { simulation.fail("progress: \(place) wakes \(windowWakes) times in 10 ms: a deadline that does not move") }
+        if windowWakes > 500 { simulation.fail("progress: \(label) wakes \(windowWakes) times in 10 ms: a deadline that does not move") }
         server.woke()
     }
 }

@@ -59,10 +59,22 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("sync directory", path) { () throws(DiskError) in try process.syncDirectory(path) }
     }
 
+    package func fileNumber(of path: String) -> FileNumber? { process.fileNumber(of: path).map { FileNumber(device: 1, number: $0) } }
+
+    /// A disk without a capacity reports more free space than any replica needs.
+    package func freeBytes(in directory: String) -> UInt64? { UInt64(process.freeBytes ?? 1 << 40) }
+
+    package func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
+        let isTaken = (try? process.fill(path, byteCount: Int(byteCount))) != nil
+        if !isTaken { _ = releaseSpace(path) }
+        return isTaken
+    }
+
+    package func releaseSpace(_ path: String) -> Bool { (try? process.delete(path)) != nil }
+    package func lockHolders(of path: String) -> [LockHolder] { [] }
+
     private func storing<Result>(_ action: String, _ path: String, _ body: () throws(DiskError) -> Result) throws(StorageError) -> Result {
-        do throws(DiskError) {
-            return try body()
-        } catch {
+        do throws(DiskError) { return try body() } catch {
             throw StorageError(error == .full ? .full : .inputOutput, "can't \(action) \(path): \(error)")
         }
     }

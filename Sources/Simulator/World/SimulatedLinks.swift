@@ -10,35 +10,35 @@ final class SimulatedLinks {
     unowned let simulation: Simulation
     private static let limits = TransportLimits()
     /// The health of each link, from the node that judges to its peer.
-    private var health: [SimulatedNetwork.Link: LinkHealth] = [:]
+    private var health: [Link: LinkHealth] = [:]
     /// The peers that each node's shards were last told about, and the process that was told.
     private var told: [NodeID: (life: UInt64, nodes: [NodeID])] = [:]
     /// The processes at the two ends of each link, when a probe on its stream was last answered.
-    private var ends: [SimulatedNetwork.Link: [UInt64?]] = [:]
+    private var ends: [Link: [UInt64?]] = [:]
 
     init(_ simulation: Simulation) {
         self.simulation = simulation
-        for (place, node) in simulation.nodes.enumerated() {
+        for (index, node) in simulation.nodes.enumerated() {
             // Each transport has its own schedule, so the two ends of a link notice a fault at different times.
-            simulation.after(.milliseconds(Int64(place) * 97)) { [unowned self] in tick(node) }
+            simulation.after(.milliseconds(Int64(index) * 97)) { [unowned self] in tick(node) }
         }
     }
 
     private var now: NIODeadline { .uptimeNanoseconds(UInt64(simulation.now.nanoseconds)) }
 
     /// After this long without an answer to datagrams, a transport sends everything by stream.
-    func usesDatagrams(_ link: SimulatedNetwork.Link) -> Bool {
+    func usesDatagrams(_ link: Link) -> Bool {
         health[link]?.passes(.datagramsOut, at: now, within: Self.limits.reachableFor) ?? true
     }
 
     private func tick(_ node: SimulatedNode) {
         simulation.after(TimeSpan(nanoseconds: Self.limits.probeInterval.nanoseconds)) { [unowned self] in tick(node) }
-        guard let life = node.life, life.canTakeCommands else { return }
+        guard let life = node.activeLife else { return }
         let peers = simulation.nodes.filter { $0 !== node }
         if told[node.id]?.life != life.number {
             for peer in peers { health[link(node, peer)] = LinkHealth(since: now) }
         }
-        for peer in peers where peer.life?.canTakeCommands ?? false { probe(from: node, to: peer) }
+        for peer in peers where peer.activeLife != nil { probe(from: node, to: peer) }
         let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachableFor) ?? false }.map(\.id)
         guard told[node.id]?.life != life.number || told[node.id]?.nodes ?? [] != nodes else { return }
         told[node.id] = (life.number, nodes)
@@ -52,24 +52,24 @@ final class SimulatedLinks {
     private func probe(from node: SimulatedNode, to peer: SimulatedNode) {
         let (there, back) = (link(node, peer), link(peer, node))
         let network = simulation.network
-        if network.passes(there, .datagrams) {
+        if !network.isCut(there, .datagrams) {
             sign(.datagramsIn, back)
-            if network.passes(back, .datagrams) { sign(.datagramsOut, there) }
+            if !network.isCut(back, .datagrams) { sign(.datagramsOut, there) }
         }
         // A probe on a connection is answered on the same connection.
-        if network.passes(there, .connections) {
+        if !network.isCut(there, .connections) {
             sign(.streamIn, back)
             sign(.streamOut, there)
             let lives = [node.life?.number, peer.life?.number]
             if ends.updateValue(lives, forKey: there) != lives, let gateway = node.life?.host?.front.gateway {
-                node.life?.perform { gateway.shareScripts() }
+                node.life?.perform { gateway.scripts.share() }
             }
         }
     }
 
-    private func sign(_ way: LinkHealth.Way, _ link: SimulatedNetwork.Link) {
+    private func sign(_ way: LinkHealth.Way, _ link: Link) {
         health[link, default: LinkHealth(since: now)].sign(on: way, at: now)
     }
 
-    private func link(_ from: SimulatedNode, _ to: SimulatedNode) -> SimulatedNetwork.Link { .init(from: from.id, to: to.id) }
+    private func link(_ from: SimulatedNode, _ to: SimulatedNode) -> Link { .init(from: from.id, to: to.id) }
 }

@@ -1,11 +1,23 @@
 import Gateway
 import Hashing
-import KeyValue
 import NIOCore
 import Paxos
-import Replica
+import ShardState
 import Sharding
 import Wire
+
+/// One direction between two nodes.
+struct Link: Hashable {
+    let from: NodeID
+    let to: NodeID
+
+    var reversed: Link { Link(from: to, to: from) }
+
+    /// Both directions between one node and each of the others.
+    static func between(_ one: NodeID, _ others: [NodeID]) -> [Link] {
+        others.filter { $0 != one }.flatMap { [Link(from: one, to: $0), Link(from: $0, to: one)] }
+    }
+}
 
 /// The simulated network. It loses, duplicates, delays, reorders and corrupts datagrams. Connections keep their order until they break.
 /// Links have a limited bandwidth. Every message is encoded and decoded as in production.
@@ -28,11 +40,6 @@ final class SimulatedNetwork {
     var lossPerMille = 0
     var doublingPerMille = 0
     var spoilingPerMille = 0
-
-    struct Link: Hashable {
-        let from: NodeID
-        let to: NodeID
-    }
 
     enum Traffic { case everything, datagrams, connections }
 
@@ -66,12 +73,10 @@ final class SimulatedNetwork {
     /// Removes one cut from each link. A link stays cut while another fault cuts it.
     func join(_ links: [Link], _ traffic: Traffic) { for link in links { cuts[traffic, default: [:]][link, default: 0] -= 1 } }
 
-    func passes(_ link: Link, _ traffic: Traffic) -> Bool { !isCut(link, traffic) }
-
-    private func isCut(_ link: Link, _ traffic: Traffic) -> Bool {
+    func isCut(_ link: Link, _ traffic: Traffic) -> Bool {
         if (cuts[.everything]?[link] ?? 0) > 0 || (cuts[traffic]?[link] ?? 0) > 0 { return true }
         // A connection also needs the way back, for its receiver's acknowledgements.
-        return traffic == .connections && (cuts[.everything]?[Link(from: link.to, to: link.from)] ?? 0) > 0
+        return traffic == .connections && (cuts[.everything]?[link.reversed] ?? 0) > 0
     }
 
     func setSlow(_ microseconds: Int64?, _ link: Link) { slow[link] = microseconds }
@@ -140,13 +145,11 @@ final class SimulatedNetwork {
 
     private func sendDatagram(_ bytes: ByteBuffer, _ section: Section, _ link: Link) {
         guard !isCut(link, .datagrams) else { return }
-        let copies =
-            simulation.networkRandom.isTrue(perMille: lossPerMille)
-            ? 0 : simulation.networkRandom.isTrue(perMille: doublingPerMille) ? 2 : 1
-        guard copies > 0 else { return simulation.count("datagrams lost") }
+        if simulation.networkRandom.isTrue(perMille: lossPerMille) { return simulation.count("datagrams lost") }
+        let copies = simulation.networkRandom.isTrue(perMille: doublingPerMille) ? 2 : 1
         if copies == 2 { simulation.count("datagrams doubled") }
         for _ in 0..<copies {
-            var delay = delay(link) + speeds.datagramTime(bytes.readableBytes, link)
+            var delay = delay(link) + speeds.time(bytes.readableBytes, link)
             // Delays the datagram so much that many others overtake it.
             if simulation.networkRandom.isTrue(perMille: doublingPerMille) { delay = delay + simulation.networkRandom.span(jitter) * 8 }
             departs(bytes, link)
@@ -161,12 +164,12 @@ final class SimulatedNetwork {
 
     private func arriveSpoiled(_ bytes: ByteBuffer, _ link: Link) {
         var spoiled = bytes
-        let place = simulation.networkRandom.below(bytes.readableBytes)
-        let byte = spoiled.getInteger(at: place, as: UInt8.self) ?? 0
-        spoiled.setInteger(byte ^ UInt8(1 << simulation.networkRandom.below(8)), at: place)
+        let offset = simulation.networkRandom.below(bytes.readableBytes)
+        let byte = spoiled.getInteger(at: offset, as: UInt8.self) ?? 0
+        spoiled.setInteger(byte ^ UInt8(1 << simulation.networkRandom.below(8)), at: offset)
         simulation.count("datagrams spoiled")
         if (try? simulation.node(link.to).codec.frame(datagram: spoiled)) != nil {
-            simulation.fail("wire: \(link.to) takes a frame with a flipped bit in byte \(place)")
+            simulation.fail("wire: \(link.to) takes a frame with a flipped bit in byte \(offset)")
         }
     }
 
@@ -199,11 +202,8 @@ final class SimulatedNetwork {
         departs(bytes, link)
         simulation.agenda.add(at: arrival) { [unowned self] in
             bytesOnTheWay[link, default: 0] -= bytes.readableBytes
-            guard let current = connections[link], current.number == connection.number || current.isDrained, !isCut(link, .connections)
-            else {
-                return
-            }
-            arrive(bytes, section, link)
+            guard let current = connections[link], current.number == connection.number || current.isDrained else { return }
+            if !isCut(link, .connections) { arrive(bytes, section, link) }
         }
     }
 
@@ -247,7 +247,7 @@ final class SimulatedNetwork {
             var frame = try simulation.node(link.to).codec.frame(datagram: bytes)
             try simulation.node(link.to).codec.checkHello(before: frame)
             while let section = try frame.nextSection() {
-                if section != sent, !section.isAsSaid(sent, version: frame.version) {
+                if section != sent, !section.encodesLike(sent, version: frame.version) {
                     simulation.fail("wire: \(sent) is decoded as \(section)")
                 }
                 simulation.note("\(link.from) to \(link.to): \(section.transcriptText)")
@@ -276,7 +276,7 @@ extension NodeLife {
 
 extension Section {
     /// Whether the decoded section equals the sent one. An older version omits some fields, so this compares the encoded bytes.
-    fileprivate func isAsSaid(_ sent: Section, version: UInt8) -> Bool { bytes(version) == sent.bytes(version) }
+    fileprivate func encodesLike(_ sent: Section, version: UInt8) -> Bool { bytes(version) == sent.bytes(version) }
 
     private func bytes(_ version: UInt8) -> ByteBuffer {
         var buffer = ByteBuffer()

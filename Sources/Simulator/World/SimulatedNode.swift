@@ -1,7 +1,6 @@
 import FaultVFS
 import NIOCore
 import Paxos
-import Replica
 import Sharding
 import Storage
 import Wire
@@ -33,7 +32,7 @@ final class SimulatedNode {
     var epoch = 0
     /// Until then the node does not look for a newer map.
     var missesMapUntil = Instant.zero
-    var usersText = UserWorkload.everybody
+    var usersText = UserWorkload.defaultUser
     /// Measured on the node's own clock.
     private(set) var lastLifeEndedAt: Instant?
     /// Whether the node is kept down for now.
@@ -52,7 +51,7 @@ final class SimulatedNode {
     init(_ description: NodeDescription, simulation: Simulation) {
         self.description = description
         self.simulation = simulation
-        random = SeededRandom(seed: simulation.options.seed, .node(description.id))
+        random = SeededRandom(seed: simulation.options.seed, node: description.id)
         checkRandom = SeededRandom(seed: simulation.options.seed &+ UInt64(description.id.rawValue))
         disk = SimulatedDisk(seed: random.next())
         diskFaults = DiskFaults(seed: random.next())
@@ -69,6 +68,8 @@ final class SimulatedNode {
     }
 
     var id: NodeID { description.id }
+    /// The process, if it is running and not paused.
+    var activeLife: NodeLife? { life?.canTakeCommands == true ? life : nil }
 
     var uptime: NIODeadline { .uptimeNanoseconds(UInt64(clock.local(simulation.now).nanoseconds)) }
 
@@ -89,6 +90,9 @@ final class SimulatedNode {
         random.isTrue(perMille: 700)
             ? random.pick([-NodeClock.rateMax, NodeClock.rateMax]) : Int64(random.below(2 * Int(NodeClock.rateMax))) - NodeClock.rateMax
     }
+
+    /// The true time at which a timer fires that is set to this time of the node's clock.
+    func wakeTime(for instant: Instant) -> Instant { max(clock.trueTime(of: instant), simulation.now + TimeSpan(nanoseconds: 1000)) }
 
     func setClockRate(_ rate: Int64) {
         clock.setRate(rate, at: simulation.now)
@@ -145,6 +149,17 @@ final class SimulatedNode {
         return life != nil
     }
 
+    /// Runs a tool on the disk of a node that is down. No fault strikes its calls.
+    func withOfflineAccess<Result>(_ tool: String, _ body: (FaultVFS) throws -> Result) throws -> Result {
+        let vfs = FaultVFS(name: "\(simulation.name)-\(id)-\(tool)", disk: disk)
+        defer {
+            vfs.unregister()
+            disk.kill()
+        }
+        try vfs.register()
+        return try simulation.peek(at: self) { try body(vfs) }
+    }
+
     /// Deletes the files of a replica that no process has open.
     func removeReplica(_ ordinal: Int) {
         let directory = simulation.directory(ofShard: ordinal)
@@ -161,7 +176,7 @@ final class SimulatedNode {
         simulation.network.breakConnections(of: id, drained: !power)
         if power {
             disk.crash(using: &random)
-            clock.beginAnew(at: simulation.now)
+            clock.restart(at: simulation.now)
         } else {
             disk.kill()
         }
@@ -187,7 +202,7 @@ final class SimulatedNode {
             simulation.fail("storage: \(id) is taken for damaged by a fault that damages nothing: \(error)")
         }
         stop(power: disk.isHalted)
-        simulation.after(random.span(50...1_000, unit: 1_000_000)) { [weak self] in self?.start() }
+        simulation.after(random.milliseconds(50...1_000)) { [weak self] in self?.start() }
     }
 
     /// Storage may repair only what was damaged. A crash needs no repair, except that a table may be missing because it was not created

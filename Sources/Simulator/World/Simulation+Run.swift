@@ -1,5 +1,4 @@
 import FaultVFS
-import KeyValue
 import Paxos
 import Replica
 import Sharding
@@ -21,14 +20,14 @@ extension Simulation {
         let workload = Workload(self)
         let faults = FaultSchedule(self)
         self.faults = faults
-        let drawnLoad = random.span(2_000...8_000, unit: 1_000_000)
+        let drawnLoad = random.milliseconds(2_000...8_000)
         // A replacement takes a few seconds.
         let usualLoad = options.hasAbsence || options.changesMembers ? drawnLoad + .milliseconds(6_000) : drawnLoad
         let loadMilliseconds = options.omissions.loadMilliseconds ?? options.scenario?.loadMilliseconds
         let load = loadMilliseconds.map { TimeSpan.milliseconds(Int64($0)) } ?? usualLoad
         observe(.began(nodes: nodes.count, shards: cluster.shards.count, loadMilliseconds: Int(load.milliseconds)))
-        for node in nodes { after(node.random.span(0...50, unit: 1_000_000)) { node.start() } }
-        run(for: random.span(0...1_000, unit: 1_000_000))
+        for node in nodes { after(node.random.milliseconds(0...50)) { node.start() } }
+        run(for: random.milliseconds(0...1_000))
         watchTables()
         workload.start()
         if let scenario = options.scenario { scenario.play(self) } else { faults.start() }
@@ -71,7 +70,7 @@ extension Simulation {
         run(for: cluster.settings.requestTimeout + .milliseconds(500))
         // A command may have been refused late by the shard that had its keys before.
         if options.movesKeys { run(for: cluster.settings.requestTimeout) }
-        // Nobody replaces a node whose files are damaged.
+        // A node whose files are damaged is not replaced.
         if !run(atMost: Self.settlingTime, until: { self.haveKeysMoved }), violations.isEmpty, !isSplitHeldUpByMember {
             fail("liveness: all is well, and keys have not moved to their shards\(views)")
         }
@@ -104,22 +103,22 @@ extension Simulation {
     /// for replicas that are behind. Nor where a leader far away takes a few commands at a time, and clients send more than that.
     var isJudgedUnderLoad: Bool {
         if let scenario = options.scenario { return scenario.isJudgedUnderLoad }
-        var random = SeededRandom(seed: options.seed, .judgement)
-        return random.isTrue(perMille: 300) && limits.storage.logBytesMax > 1 << 20 && (limits.shard.proposalsMax > 8 || !network.isWide)
+        return options.draws(.judgement, perMille: 300) && limits.storage.logBytesMax > 1 << 20
+            && (limits.shard.proposalsMax > 8 || !network.isWide)
     }
 
     /// Waits until every replica has caught up with what is chosen by now. That may take long: a replica may have to request a snapshot
-    /// from several nodes in turn, some of them down, and links may be slow.
+    /// from one node after another, some of them down, and links may be slow.
     private func settle(without cutOff: [SimulatedNode] = []) {
         run(for: Self.settlingTime)
-        let targets = chosen.map { Slot(UInt64($0.entries.count)) }
+        let targets = chosen.map(\.lastSlot)
         _ = run(atMost: Self.fetchingTime) { [self] in
             nodes.allSatisfy { node in
                 if replacesLostNodes, let lost = node.damage?.lost, !lost.allSatisfy({ isReplaced(node, shard: $0) }) { return false }
                 return node.isOut || cutOff.contains { $0 === node }
                     || node.life?.shards.allSatisfy { shard in
                         let report = shard.server.report
-                        return !hasPlace(node, shard: shard.ordinal)
+                        return !isMember(node, shard: shard.ordinal)
                             || report.fetching == nil && report.appliedUpTo >= targets[shard.ordinal]
                     } ?? true
             }
@@ -142,7 +141,7 @@ extension Simulation {
             let isQuiet = nodes.allSatisfy { node in
                 nodes.contains(where: \.isOut)
                     || node.life?.replicas.allSatisfy { shard in
-                        !hasPlace(node, shard: shard.ordinal) || loadCheck.remainder(shard.server.load) == nil
+                        !isMember(node, shard: shard.ordinal) || loadCheck.remainder(shard.server.load) == nil
                     } ?? true
             }
             // A node that has found a wrong table starts again, and writes what it has applied only after its first seconds.
@@ -152,17 +151,17 @@ extension Simulation {
     }
 
     /// After this long without faults, everything has to work.
-    private static var settlingTime: TimeSpan { .milliseconds(5_000) }
-    private static var fetchingTime: TimeSpan { .milliseconds(10_000) }
+    private static let settlingTime: TimeSpan = .milliseconds(5_000)
+    private static let fetchingTime: TimeSpan = .milliseconds(10_000)
     /// The longest that a client waits for its answer after that.
-    private static var answerTime: TimeSpan { .milliseconds(1_000) }
-    private static var answerTimeUnderLoad: TimeSpan { .milliseconds(3_000) }
+    private static let answerTime: TimeSpan = .milliseconds(1_000)
+    private static let answerTimeUnderLoad: TimeSpan = .milliseconds(3_000)
 
     private var areTablesEqual: Bool {
         cluster.shards.indices.allSatisfy { ordinal in
             nodes.allSatisfy {
-                $0.isOut || !hasPlace($0, shard: ordinal)
-                    || $0.life?.shards[ordinal].openServer?.report.appliedUpTo == Slot(UInt64(chosen[ordinal].entries.count))
+                $0.isOut || !isMember($0, shard: ordinal)
+                    || $0.life?.shards[ordinal].openServer?.report.appliedUpTo == chosen[ordinal].lastSlot
             }
         }
     }

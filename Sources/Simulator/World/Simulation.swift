@@ -1,5 +1,4 @@
 import FaultVFS
-import KeyValue
 import Paxos
 import Replica
 import Sharding
@@ -41,7 +40,6 @@ package final class Simulation {
     var faults: FaultSchedule?
     /// Indexed by shard, as the following arrays are.
     var chosen: [ChosenLog]
-    /// By shard.
     lazy var queues: [JobQueue] = cluster.shards.indices.map { JobQueue(self, ofShard: $0) }
     var tableHashes: [TableHashCheck]
     var leases: [LeaseCheck] = []
@@ -125,6 +123,12 @@ package final class Simulation {
         nodes.first { $0.life?.shards[ordinal].openServer?.report.role == .leader }
     }
 
+    /// Hands an operator's task to the shard's leader. Does nothing if there is none, or if it is paused.
+    func administer(_ task: ShardTask, ofShard ordinal: Int, then: @escaping (AdministrationReply) -> Void = { _ in }) {
+        guard let life = leader(ofShard: ordinal)?.activeLife else { return }
+        life.perform { life.shards[ordinal].server.administer(task, completion: then) }
+    }
+
     /// Reads a node's disk for a check: no fault strikes such calls, and they are not counted.
     func peek<Result>(at node: SimulatedNode, _ body: () throws -> Result) rethrows -> Result {
         node.diskFaults.beginPeek()
@@ -156,7 +160,8 @@ package final class Simulation {
         guard options.keepsTranscript else { return }
         // Messages may be long, and little of them is kept.
         let line = String(text().prefix(Self.lineLengthMax * 2))
-            .replacing("Paxos.", with: "").replacing("KeyValue.", with: "").replacing("Replica.", with: "")
+            .replacing("Paxos.", with: "").replacing("ShardState.", with: "").replacing("Replica.", with: "")
+            .replacing("Commands.", with: "").replacing("Rows.", with: "")
         journal.append("\(Double(now.nanoseconds / 1000) / 1000) ms  \(line.prefix(Self.lineLengthMax))")
         observe(.noted(journal[journal.count - 1]))
         if journal.count > Self.journalMax * 2 { journal.removeFirst(Self.journalMax) }
@@ -203,7 +208,7 @@ extension ClusterDescription {
         var settings = ClusterSettings()
         let drawnReads: ClusterSettings.Reads = random.isTrue(perMille: 700) ? .lease : .quorum
         settings.reads = options.scenario?.reads ?? drawnReads
-        settings.requestTimeout = random.span(1_500...5_000, unit: 1_000_000)
+        settings.requestTimeout = random.milliseconds(1_500...5_000)
         // With quorum reads, a probe is answered after two round trips, and the next one replaces it after two more, so the bound can't be
         // shorter.
         let isWide = options.profile == .wan || options.profile == .chaos

@@ -39,58 +39,42 @@ package struct SimulationOptions: Hashable, Sendable {
         self.shardCount = shardCount
     }
 
-    /// Whether one node is away while another one loses its directory and is replaced. This happens in some runs of five nodes.
-    var hasAbsence: Bool {
-        guard !isWholeNode, scenario == nil, planned == nil, nodeCount ?? 5 == 5 else { return false }
-        var random = SeededRandom(seed: seed, .absence)
-        return random.isTrue(perMille: 40)
+    /// Whether the run has random faults, and neither whole nodes nor a planned or recorded disk call.
+    private var isPlain: Bool { !isWholeNode && scenario == nil && planned == nil && recordsCallsOfNode == nil }
+
+    func draws(_ stream: SeededRandom.Stream, perMille: Int) -> Bool {
+        var random = SeededRandom(seed: seed, stream)
+        return random.isTrue(perMille: perMille)
     }
 
+    /// Whether one node is away while another one loses its directory and is replaced. This happens in some runs of five nodes.
+    var hasAbsence: Bool { !isWholeNode && scenario == nil && planned == nil && nodeCount ?? 5 == 5 && draws(.absence, perMille: 40) }
+
     /// Whether shards have replicas on some nodes only, and get other members under load. This happens in some runs of five nodes.
-    var changesMembers: Bool {
-        guard !isWholeNode, scenario == nil, planned == nil, recordsCallsOfNode == nil, nodeCount ?? 5 == 5, !hasAbsence else {
-            return false
-        }
-        var random = SeededRandom(seed: seed, .members)
-        return random.isTrue(perMille: nodeCount == nil ? 80 : 400)
-    }
+    var changesMembers: Bool { isPlain && nodeCount ?? 5 == 5 && !hasAbsence && draws(.members, perMille: nodeCount == nil ? 80 : 400) }
 
     /// Whether all keys begin in the first shard, and move to the others under load. This happens in some runs.
     var movesKeys: Bool {
-        guard !isWholeNode, scenario == nil, planned == nil, recordsCallsOfNode == nil, shardCount != 1, !hasAbsence, !changesMembers else {
-            return false
-        }
-        var random = SeededRandom(seed: seed, .transfers)
-        return random.isTrue(perMille: shardCount == nil ? 100 : 400)
+        isPlain && shardCount != 1 && !hasAbsence && !changesMembers && draws(.transfers, perMille: shardCount == nil ? 100 : 400)
     }
 
     /// Whether clients only read most of the time, so that faults meet quiescent groups. This happens in some runs.
-    var hasLulls: Bool {
-        guard !isWholeNode, scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
-        var random = SeededRandom(seed: seed, .lulls)
-        return random.isTrue(perMille: 250)
-    }
+    var hasLulls: Bool { isPlain && draws(.lulls, perMille: 250) }
 
     /// Whether some replicas are witnesses. This happens in some runs. Tests and mutants rely on the runs of low seeds, which draw none.
     var hasWitnesses: Bool {
         guard !isWholeNode, scenario == nil else { return scenario == .witness }
-        var random = SeededRandom(seed: seed, .witnesses)
-        return forcesWitnesses || seed >= 10_000 && planned == nil && recordsCallsOfNode == nil && random.isTrue(perMille: 200)
+        return forcesWitnesses || isPlain && seed >= 10_000 && draws(.witnesses, perMille: 200)
     }
 
-    /// Whether running nodes take up new maps. Like witnesses, low seeds do not draw this.
-    var changesMaps: Bool {
-        guard !isWholeNode, seed >= 10_000, scenario == nil, planned == nil, recordsCallsOfNode == nil else { return false }
-        var random = SeededRandom(seed: seed, .maps)
-        return random.isTrue(perMille: movesKeys ? 600 : 100)
-    }
+    /// Whether running nodes adopt new maps. Like witnesses, low seeds do not draw this.
+    var changesMaps: Bool { isPlain && seed >= 10_000 && draws(.maps, perMille: movesKeys ? 600 : 100) }
 
     /// The feature level of the release with which all nodes start; nil for the newest. Low seeds draw only the first release.
     func formerLevel(_ random: inout SeededRandom) -> FeatureLevel? {
         guard random.isTrue(perMille: 300), !changesMembers, !movesKeys, scenario == nil, planned == nil, !omissions.noise, !hasWitnesses
         else { return nil }
-        var own = SeededRandom(seed: seed, .formerRelease)
-        let isSecond = own.isTrue(perMille: 500)
+        let isSecond = draws(.formerRelease, perMille: 500)
         // The first release has few of the commands that clients of whole nodes send.
         return isSecond && (isWholeNode || seed >= 10_000) ? .replicatedSettings : isWholeNode ? nil : .first
     }

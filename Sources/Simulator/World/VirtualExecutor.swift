@@ -47,8 +47,7 @@ final class VirtualThread {
     var inspect: (() -> Void)?
     private unowned let life: NodeLife
     private let latency: () -> TimeSpan
-    private var queue: [@Sendable () -> Void] = []
-    private var head = 0
+    private var queue: ArraySlice<@Sendable () -> Void> = []
     private var isBusy = false
     /// Set at the end of the process. `life` may be gone from then on.
     private var isOver = false
@@ -78,22 +77,18 @@ final class VirtualThread {
     func drop() {
         isOver = true
         queue = []
-        head = 0
         _ = executor.take()
     }
 
     private func startNext() {
-        executor.isIdle.store(!isOver && head == queue.count && life.simulation.limits.runsBriefWork, ordering: .relaxed)
-        guard !isBusy, head < queue.count, !isOver else { return }
+        executor.isIdle.store(!isOver && queue.isEmpty && life.simulation.limits.runsBriefWork, ordering: .relaxed)
+        guard !isBusy, !queue.isEmpty, !isOver else { return }
         isBusy = true
         life.simulation.after(latency()) { [weak self] in
             guard let self, !isOver else { return }
-            let body = queue[head]
-            head += 1
-            if head == queue.count {
-                queue = []
-                head = 0
-            }
+            let body = queue.removeFirst()
+            // A slice keeps the work that it has dropped alive.
+            if queue.isEmpty { queue = [] }
             isBusy = false
             let bytesBefore = life.node.bytesWrittenToLogs
             body()
@@ -121,9 +116,7 @@ final class StorageReports: Sendable {
     let mailbox = StorageMailbox()
     private let contents = Mutex(Contents())
 
-    init() {
-        mailbox.open { [weak self] in self?.contents.withLock { $0.isAwaited = true } }
-    }
+    init() { mailbox.open { [weak self] in self?.contents.withLock { $0.isAwaited = true } } }
 
     func handlers(shard ordinal: Int) -> StorageHandlers {
         StorageHandlers(
@@ -146,11 +139,7 @@ final class StorageReports: Sendable {
 
     func take() -> Contents {
         contents.withLock { contents in
-            defer {
-                contents.committed = []
-                contents.isAwaited = false
-                contents.notices = []
-            }
+            defer { contents = Contents(failure: contents.failure) }
             return contents
         }
     }

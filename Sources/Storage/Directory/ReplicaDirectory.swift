@@ -1,5 +1,5 @@
-package import KeyValue
 package import Paxos
+package import ShardState
 
 /// The directory of one replica, `DIR/shard/`. It holds a ledger, and a table whose file name contains its generation.
 package struct ReplicaDirectory: Hashable, Sendable {

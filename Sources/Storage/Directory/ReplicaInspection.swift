@@ -1,6 +1,6 @@
-package import KeyValue
 package import Paxos
 import SQLite
+package import ShardState
 
 /// The contents of a replica's files, whether its node runs or not. It reads them through SQLite only, and checkpoints and deletes nothing.
 package struct ReplicaInspection: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import KeyValue
 package import Paxos
 import SQLite
+import ShardState
 
 /// Creates a replica's directory from a backup, while the node is stopped.
 ///

@@ -1,6 +1,7 @@
-package import KeyValue
+import Commands
 import Paxos
 import SQLite
+package import ShardState
 
 /// Which keys a replica's files or a backup hold. It reads through SQLite only, so the replica may be open.
 package struct StoredKeys: Sendable {
@@ -56,11 +57,9 @@ package struct StoredKeys: Sendable {
     private static func keys(writtenBy mutation: Mutation) -> [[UInt8]] {
         switch mutation {
         case .transaction(let transaction):
-            transaction.commands.flatMap { command -> [[UInt8]] in
-                if case .mutation(let part) = command { keys(writtenBy: part) } else { [] }
-            }
-        case .delete, .getAndDelete, .deleteIfEqual, .removeExpired, .watchAbsent: []
-        default: Command.mutation(mutation).keys.all
+            transaction.writes.flatMap { keys(writtenBy: .write($0)) }
+        case .write(is DeleteKeys), .write(is GetAndDelete), .write(is DeleteIfEqual), .removeExpired, .watchAbsent: []
+        default: mutation.keys.all
         }
     }
 

@@ -1,3 +1,4 @@
+import Commands
 import Hashing
 import Migrations
 import Paxos
@@ -53,6 +54,18 @@ enum Schema {
             try fill(connection, kind, after: migration)
             try record(migration, connection)
             try connection.execute("PRAGMA user_version = \(migration.number)")
+        }
+        if kind == .ledger { try nameOperations(connection) }
+    }
+
+    /// Tells the ledger's views of the operations that no script names, so that a new command needs no migration of its own.
+    private static func nameOperations(_ connection: borrowing Connection) throws(SQLiteError) {
+        for operation in Catalog.variants where operation is any WriteOperation {
+            let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
+            try insert.bind(Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0), at: 1)
+            try insert.bind(operation.name, at: 2)
+            try insert.bind("\(operation.code.viewSteps)", at: 3)
+            try insert.run()
         }
     }
 

@@ -1,6 +1,6 @@
-import KeyValue
 import Paxos
 import SQLite
+import ShardState
 
 /// The contents of a snapshot's file, which was read whole and found sound.
 struct SnapshotContents: Sendable {

@@ -1,7 +1,7 @@
 import Hashing
-import KeyValue
 import Paxos
 import Replica
+import ShardState
 
 /// Receives a peer's snapshot piece by piece, into `incoming-SLOT.part`. One line in `incoming-SLOT.line` says what the whole snapshot is, and how
 /// much of it is durable. A transfer that breaks continues from there, even after a restart.

@@ -1,6 +1,6 @@
-package import KeyValue
 package import Paxos
 package import Replica
+package import ShardState
 
 /// A replica's snapshots on the disk, with an executor of their own. Most are copies of the table, made for others. One may be a peer's, received to
 /// become the table.

@@ -1,5 +1,5 @@
-import KeyValue
 import SQLite
+import ShardState
 
 /// The table's `absent_keys`.
 enum AbsentKeyRows {

@@ -1,7 +1,9 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
 import SQLite
+import ShardState
 
 /// What a batch writes into a table's file: rows, sessions and the applied slot, atomically.
 struct TableBatch: Sendable {
@@ -160,10 +162,8 @@ struct AppliedTable: ~Copyable {
     private func isBrief(_ entry: Entry) -> Bool {
         guard case .command(let bytes) = entry.content else { return true }
         guard bytes.count <= Self.briefEntryBytesMax, let command = try? SessionCommand(bytes: bytes) else { return false }
-        switch command.mutation {
-        case .set(let key, _, _, _), .setForTime(let key, _, _, _, _), .increment(let key, _): return rows.holdsString(of: key)
-        default: return false
-        }
+        guard case .write(let write) = command.mutation, let key = write.briefKey else { return false }
+        return rows.holdsString(of: key)
     }
 
     // MARK: Applying

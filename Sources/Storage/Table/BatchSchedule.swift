@@ -21,8 +21,8 @@ struct BatchSchedule {
     /// How much memory may hold before the first batch, in fiftieths. Nodes with neighbouring numbers are a third apart, so that no two
     /// replicas of a group write at the same time.
     private var share: Int
-    /// For so many intervals after a start nothing counts as quiet, and the share is 100%, so that the replayed entries are not written during
-    /// elections.
+    /// How many intervals of the start-up period remain. During it nothing counts as quiet and the share is 100%, so that the replayed
+    /// entries are not written during elections.
     private var startIntervals: Int
     private let limits: StorageLimits
 
@@ -30,7 +30,7 @@ struct BatchSchedule {
     private static let startIntervalsMax = 20
     /// A batch with at most this many entries is written at the next interval, even if more arrive.
     private static let smallBatchEntriesMax = 16
-    /// A table with more keys than so many full batches is a large one.
+    /// A table counts as large if its keys exceed this number of full batches.
     private static let largeTableBatches = 6
 
     init(node: NodeID, entryCount: Int, byteCount: Int, _ limits: StorageLimits) {

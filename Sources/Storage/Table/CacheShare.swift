@@ -26,7 +26,8 @@ final class CacheShare: Sendable {
     private let isReviewed = Atomic(false)
 
     static let reviewInterval = TimeSpan.milliseconds(1000)
-    /// A table that is not used for so many reviews gives its share up. A small one does so at once, since a thousand may wait.
+    /// How many reviews a table may stay unused before it gives up its share. A small table gives it up at once, since a thousand tables
+    /// may be waiting.
     private static let idleReviewsMax = 120
 
     init(of budget: CacheBudget) { self.budget = budget }

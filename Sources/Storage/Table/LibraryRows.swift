@@ -1,5 +1,5 @@
-import KeyValue
 import SQLite
+import ShardState
 
 /// The table's `function_libraries`. There are few, and they seldom change, so all are written at each change.
 enum LibraryRows {

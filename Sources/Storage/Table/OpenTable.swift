@@ -12,8 +12,8 @@ struct OpenTable: ~Copyable {
         self.file = file
     }
 
-    /// Applies a part of the log again. Its commands are not answered: their clients belonged to an earlier process. What does not fit into
-    /// memory is written into the file.
+    /// Applies a part of the log again. Its commands are not answered: their clients belonged to an earlier process. Changes that do not
+    /// fit into memory are written into the file.
     mutating func replay(_ entries: [SlottedEntry]) throws(StorageError) {
         var outcomes: [AppliedCommand] = []
         var hashes: [TableHash] = []

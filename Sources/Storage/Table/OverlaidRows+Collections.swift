@@ -1,4 +1,4 @@
-import KeyValue
+import Rows
 import SQLite
 
 /// Collections: their rows are like those of strings, and their elements are in the same layers over the file.
@@ -52,7 +52,7 @@ extension OverlaidRows {
         let first = try elements(in: all, of: collection, limit: 1).first
         all.isReversed = true
         let last = try elements(in: all, of: collection, limit: 1).first
-        memory.ends.found(first.flatMap { first in last.map { (first.place, $0.place) } }, in: part)
+        memory.ends.found(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: part)
     }
 
     mutating func removeElements(of collection: Collection) { memory.changes.removeElements(of: collection) }

@@ -1,5 +1,6 @@
-import KeyValue
+import Rows
 import SQLite
+import ShardState
 
 /// A table's rows with everything applied: changes in memory, over the rows of the file (ADR 11).
 ///
@@ -39,7 +40,7 @@ struct OverlaidRows: Rows {
     private let cache: RowCache
     /// What has been written or removed since the last `takeChanges`, while changes are tracked.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
-    private var isNotedAnew = false
+    private var isFlushNoted = false
     private var notedElements: [ElementChange] = []
 
     init(_ memory: Memory, over stored: StoredRows, cachedBytesMax: Int) {
@@ -69,23 +70,23 @@ struct OverlaidRows: Rows {
     mutating func noteChanges(_ isWanted: Bool) {
         guard isWanted != (noted != nil) else { return }
         noted = isWanted ? [] : nil
-        isNotedAnew = false
+        isFlushNoted = false
         notedElements = []
     }
 
     /// What `mutation`, applied just now, has changed.
     mutating func takeChanges(of mutation: Mutation) -> KeyChanges? {
-        guard let noted, !noted.isEmpty || isNotedAnew else { return nil }
+        guard let noted, !noted.isEmpty || isFlushNoted else { return nil }
         defer {
             self.noted = []
-            isNotedAnew = false
+            isFlushNoted = false
             notedElements = []
         }
         let changes = noted.map { key, isRemoved, isNew in
             let events = mutation.events(of: key, isRemoved: isRemoved)
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
         }
-        return KeyChanges(changes, isAnew: isNotedAnew, elements: notedElements)
+        return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements)
     }
 
     /// Returns what has changed since the last batch. By now that one has been written, or it is dropped with the table.
@@ -230,7 +231,7 @@ struct OverlaidRows: Rows {
 
     mutating func removeAll() {
         memory.changes = RowChanges(after: memory.largestID, clearsAllRows: true)
-        if noted != nil { (noted, isNotedAnew, notedElements) = ([], true, []) }
+        if noted != nil { (noted, isFlushNoted, notedElements) = ([], true, []) }
         cache.removeAll()
         memory.hidesFile = true
         memory.hash = 0
@@ -247,7 +248,7 @@ struct OverlaidRows: Rows {
     }
 
     mutating func noteElement(at place: [UInt8], of collection: UInt64) {
-        if noted != nil { notedElements.append(ElementChange(collection: collection, place: place)) }
+        if noted != nil { notedElements.append(ElementChange(collection: collection, subkey: place)) }
     }
 
     /// The key's current row, and the id of its row in the file once everything before the current changes is written there.

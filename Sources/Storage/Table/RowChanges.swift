@@ -1,4 +1,4 @@
-import KeyValue
+import Rows
 
 /// A row that is held in memory.
 struct HeldRow: Sendable {

@@ -1,4 +1,4 @@
-import KeyValue
+import Rows
 import SQLite
 
 /// Writes changes into a table's `key_values` and `elements`, inside a transaction of the caller.

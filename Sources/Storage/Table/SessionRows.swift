@@ -1,5 +1,5 @@
-import KeyValue
 import SQLite
+import ShardState
 
 /// The table's `sessions`. They are written in the same transaction as the rows that their commands changed.
 struct SessionRows: ~Copyable {

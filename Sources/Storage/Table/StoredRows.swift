@@ -1,5 +1,5 @@
-import KeyValue
 import Paxos
+import Rows
 import SQLite
 
 /// What a write needs to know of the row that it replaces.
@@ -215,8 +215,8 @@ private final class RowReader {
                 try select.bind(Int64(limit), at: 4)
                 var found: [Element] = []
                 while try select.step() {
-                    let element = Element(place: select.bytes(0), value: select.bytes(1))
-                    guard Element.checksum(element.place, element.value) == select.unsigned(2) else {
+                    let element = Element(subkey: select.bytes(0), value: select.bytes(1))
+                    guard Element.checksum(element.subkey, element.value) == select.unsigned(2) else {
                         throw .damagedRow(id: collection, of: "elements")
                     }
                     found.append(element)

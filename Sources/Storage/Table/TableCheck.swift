@@ -1,5 +1,6 @@
-import KeyValue
+import Rows
 import SQLite
+import ShardState
 
 /// Checks a table by reading all of it.
 enum TableCheck {

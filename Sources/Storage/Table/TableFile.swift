@@ -1,6 +1,7 @@
-import KeyValue
 import Paxos
+import Rows
 import SQLite
+import ShardState
 
 /// A table's open file, with the one connection that writes it and makes its checkpoints.
 struct TableFile: ~Copyable {

@@ -1,4 +1,3 @@
-import KeyValue
 import Paxos
 import Replica
 import SQLite

@@ -2,7 +2,7 @@ import SQLite
 
 /// Some keys of a table's file, each with the bytes that it represents. The work is bounded, whatever the size of the table.
 package enum TableSample {
-    /// The row ids are cut into so many runs, and the first rows of each run represent the whole run.
+    /// The most runs into which the row ids are divided. The first rows of each run represent the whole run.
     private static let runsMax: Int64 = 2048
     private static let rowsPerRun = 8
 

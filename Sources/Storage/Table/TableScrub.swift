@@ -1,4 +1,4 @@
-import KeyValue
+import Rows
 import SQLite
 
 /// Reads all rows of a table again and again, a few at a time. So it finds what the disk has changed before a client needs it.
@@ -8,7 +8,7 @@ struct TableScrub: ~Copyable {
     /// The id of the last row that was read.
     private var position: UInt64 = 0
     /// The last element that was read; nil while the rows are read.
-    private var element: (collection: UInt64, place: [UInt8])?
+    private var element: (collection: UInt64, subkey: [UInt8])?
 
     static let rowsPerStep = 100
     /// A step also ends after this many bytes.
@@ -44,8 +44,8 @@ struct TableScrub: ~Copyable {
         return false
     }
 
-    private mutating func checkElements(after last: (collection: UInt64, place: [UInt8])) throws(SQLiteError) {
-        element = try elements.binding(last.place, at: 1) { () throws(SQLiteError) in
+    private mutating func checkElements(after last: (collection: UInt64, subkey: [UInt8])) throws(SQLiteError) {
+        element = try elements.binding(last.subkey, at: 1) { () throws(SQLiteError) in
             try elements.bind(last.collection, at: 2)
             try elements.bind(Int64(Self.rowsPerStep), at: 3)
             var (byteCount, rowCount) = (0, 0)
@@ -53,7 +53,7 @@ struct TableScrub: ~Copyable {
             while byteCount < Self.bytesPerStep, try elements.step() {
                 next = (elements.unsigned(0), elements.bytes(1))
                 let value = elements.bytes(2)
-                guard Element.checksum(next.place, value) == elements.unsigned(3) else {
+                guard Element.checksum(next.subkey, value) == elements.unsigned(3) else {
                     throw .damagedRow(id: next.collection, of: "elements")
                 }
                 (byteCount, rowCount) = (byteCount + value.count, rowCount + 1)

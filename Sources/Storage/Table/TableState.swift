@@ -1,5 +1,5 @@
-import KeyValue
 import Paxos
+import Rows
 import SQLite
 
 /// The table's `state` row: the table's owner, and which slot it has reached.

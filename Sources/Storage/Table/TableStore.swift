@@ -1,7 +1,7 @@
-package import KeyValue
 package import Paxos
 package import Replica
 import SQLite
+package import ShardState
 import Synchronization
 
 /// A replica's table on its own executor. It applies chosen entries in memory, over the file, and answers reads. `TableWriter` writes the file on
@@ -16,7 +16,7 @@ package final class TableStore: TablePort, Sendable {
     /// Whether a flush for `makeDurable` is under way.
     private let isFlushing = Atomic(false)
 
-    /// How long an applied entry stays in memory alone, while few entries come. What is lost with the process is replayed from the ledger.
+    /// How long an applied entry stays only in memory under light load. After a crash, the ledger replays the lost entries.
     private static let writeInterval = TimeSpan.milliseconds(100)
 
     /// If the table turns out to be damaged, `ledger` abandons it before the process ends.

@@ -1,6 +1,7 @@
-import KeyValue
 import Paxos
+import Rows
 import SQLite
+import ShardState
 
 /// The part of a table's writer in snapshots. It copies the file, and replaces it with another one.
 extension TableWriter {

@@ -1,5 +1,5 @@
-import KeyValue
 import SQLite
+import ShardState
 
 /// The table's `key_transfers`. There are few, and all are written at each change.
 enum TransferRows {

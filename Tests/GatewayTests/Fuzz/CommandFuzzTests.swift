@@ -1,6 +1,7 @@
+import Commands
 import Fuzzing
-import KeyValue
 import Replica
+import ShardState
 import Testing
 
 /// From a client's bytes to the table, and from a peer's bytes to the table and to the client.

@@ -18,9 +18,10 @@ enum CommandGrammar {
 
     private static let collections: String = """
         HSET hsh text text [text,text]; HGET|HDEL|HEXISTS|HSTRLEN|HMGET hsh text; HGETALL|HLEN|HVALS hsh; HINCRBY hsh text int
+        MSETEX 2 str text any text [NX|XX] [PX,int|PXAT,int|KEEPTTL]
         HINCRBYFLOAT hsh text real; HRANDFIELD hsh [int] [WITHVALUES]; HSCAN hsh int [MATCH,glob] [COUNT,int] [NOVALUES]
         HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT hsh int [NX|XX|GT|LT] FIELDS 2 text text; HTTL|HPEXPIRETIME|HPERSIST|HGETDEL hsh FIELDS 2 text text
-        HGETEX hsh [PX,int|PXAT,int|PERSIST] FIELDS 2 text text; HSETEX hsh [FNX|FXX] [PX,int|PXAT,int|KEEPTTL] FIELDS 2 text text text text
+        HGETEX hsh [PX,int|PXAT,int|PERSIST] FIELDS 2 text text; HSETEX hsh [NX|XX] [FNX|FXX] [PX,int|PXAT,int|KEEPTTL] FIELDS 2 text text text text
         SADD|SREM|SMISMEMBER set text text; SPOP|SRANDMEMBER set [int]; SMOVE set set text; SSCAN set int [COUNT,int]
         SUNION|SINTER|SDIFF|SUNIONSTORE|SINTERSTORE|SDIFFSTORE set set [set]; SINTERCARD 2 set set [LIMIT,int]
         ZADD zset [NX|XX|GT|LT] [CH] [INCR] real text [real,text]; ZINCRBY zset real text; ZREM|ZSCORE|ZMSCORE zset text

@@ -1,11 +1,12 @@
+import Commands
 import Fuzzing
 import Gateway
-import KeyValue
 import Loops
 import NIOCore
 import NIOEmbedded
 import Replica
 import Routing
+import ShardState
 import Sharding
 
 /// A gateway over a table in memory. Commands and outcomes take their byte forms, as between two nodes.
@@ -129,9 +130,9 @@ final class EncodingService: CommandService {
 
     func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
         switch request {
-        case .command(.query(.collection(let turn))) where turn.operation == .awaitTurn:
+        case .command(.query(.read(let wait))) where wait is AwaitElements:
             // A blocked client gets one attempt, and then an error.
-            _ = reply(to: .query(.collection(turn)))
+            _ = reply(to: .query(.read(wait)))
             hasGrantedTurn.toggle()
             completion(hasGrantedTurn ? .outcome(.integer(1)) : .failed(.unavailable("no element")))
         case .command(.mutation(.procedure)): completion(.failed(.unavailable("no scripts")))
@@ -148,6 +149,7 @@ final class EncodingService: CommandService {
 
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) { completion(.done) }
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
+    func featureLevel(of key: [UInt8]) -> UInt16 { .max }
     func reportChanges(_ isWanted: Bool) {}
     func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }

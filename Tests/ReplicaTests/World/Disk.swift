@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Simulator
 
 /// Everything that survives a process: the ledger as of its last sync, and the table as of its last checkpoint.

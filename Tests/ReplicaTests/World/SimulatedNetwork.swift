@@ -1,6 +1,7 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import ShardState
 import Simulator
 
 /// A network that loses, duplicates, delays and reorders datagrams. Connections keep their order until they break.

@@ -1,6 +1,8 @@
-import KeyValue
+import Commands
 import Paxos
 import Replica
+import Rows
+import ShardState
 import Simulator
 
 /// Simulates a thread that does one piece of work after the other. Each takes some virtual time.

@@ -1,7 +1,8 @@
-import KeyValue
+import Commands
 import Linearizability
 import Paxos
 import Replica
+import ShardState
 import Simulator
 
 /// Clients at every node. Some send one command after the other, others send bursts.

@@ -1,0 +1,172 @@
+import RESP
+
+/// A number within a value, at any bit. Its highest bit comes first.
+struct BitField: Hashable, Sendable {
+    /// The position of its first bit in the value.
+    var offset: UInt32 = 0
+    /// The number of bits.
+    var width: UInt8 = 1
+    var isSigned: Bool = false
+
+    /// As in Redis, a field has up to 64 bits with a sign, and 63 without.
+    private var hasValidWidth: Bool { 1...(isSigned ? 64 : 63) ~= width }
+
+    /// The offset as u32, then the width as u8, with the top bit set if the field has a sign.
+    mutating func operands(_ coder: inout OperandCoder) {
+        var type = width | (isSigned ? 0x80 : 0)
+        coder.number(&offset)
+        coder.number(&type)
+        (width, isSigned) = (type & 0x7F, type & 0x80 != 0)
+        coder.require(hasValidWidth, "the width of a bit field")
+    }
+
+    /// The shortest value that holds the whole field, in bytes.
+    var byteCountNeeded: Int { (end + 7) / 8 }
+
+    private var end: Int { Int(offset) + Int(width) }
+
+    /// Bits after the value's end are 0.
+    func number(in value: [UInt8]) -> Int64 {
+        var bits: UInt64 = 0
+        for index in Int(offset) / 8..<byteCountNeeded {
+            let part = part(at: index)
+            let byte = index < value.count ? value[index] : 0
+            bits = bits << part.width | UInt64(byte >> part.shift & part.mask)
+        }
+        return number(bits)
+    }
+
+    /// The value has to hold the whole field.
+    func store(_ number: Int64, in value: inout [UInt8]) {
+        var bits = UInt64(bitPattern: number)
+        for index in (Int(offset) / 8..<byteCountNeeded).reversed() {
+            let part = part(at: index)
+            value[index] &= ~(part.mask << part.shift)
+            value[index] |= (UInt8(truncatingIfNeeded: bits) & part.mask) << part.shift
+            bits >>= part.width
+        }
+    }
+
+    /// The bits of the field that are in one byte of the value.
+    private func part(at index: Int) -> (width: Int, shift: Int, mask: UInt8) {
+        let first = max(Int(offset), index * 8)
+        let last = min(end, index * 8 + 8)
+        return (last - first, index * 8 + 8 - last, 0xFF >> (8 - (last - first)))
+    }
+
+    /// The number that the field's lowest bits of `bits` stand for.
+    private func number(_ bits: UInt64) -> Int64 {
+        let unused = 64 - UInt64(width)
+        return isSigned ? Int64(bitPattern: bits << unused) >> unused : Int64((bits << unused) >> unused)
+    }
+}
+
+/// One part of `BITFIELD`.
+struct BitFieldOperation: Hashable, Sendable {
+    enum Action: UInt8, Sendable {
+        case get = 0
+        /// The result is the previous number.
+        case set = 1
+        /// The result is the new number.
+        case add = 2
+    }
+
+    /// What happens to a number that the field can't hold.
+    enum Overflow: UInt8, Hashable, Sendable {
+        /// Only its lowest bits are stored.
+        case wrap = 0
+        /// The nearest number is stored.
+        case saturate = 1
+        /// The field stays as it is, and the result is nil.
+        case fail = 2
+    }
+
+    var field: BitField = BitField()
+    var action: Action = .get
+    var number: Int64 = 0
+    var overflow: Overflow = .wrap
+
+    /// The shortest value that holds what it writes, in bytes.
+    var byteCountNeeded: Int { action == .get ? 0 : field.byteCountNeeded }
+
+    /// The action plus 16 times the overflow as u8, the field, and the number if it writes.
+    mutating func operands(_ coder: inout OperandCoder) {
+        var head = action == .get ? 0 : action.rawValue | overflow.rawValue << 4
+        coder.number(&head)
+        (action, overflow) = (Action(rawValue: head & 0xF) ?? .get, Overflow(rawValue: head >> 4) ?? .wrap)
+        coder.require(head == 0 || action != .get && overflow.rawValue == head >> 4, "the operation on a bit field")
+        field.operands(&coder)
+        if action != .get { coder.number(&number) }
+    }
+
+    /// Requires that the value has `byteCountNeeded` bytes.
+    func apply(to value: inout [UInt8]) -> Int64? {
+        let previous = field.number(in: value)
+        guard action != .get else { return previous }
+        guard let stored = action == .set ? field.fitting(number, overflow) : field.fitting(previous, plus: number, overflow) else {
+            return nil
+        }
+        field.store(stored, in: &value)
+        return action == .set ? previous : stored
+    }
+
+    /// As arguments of `BITFIELD`, after a space.
+    var text: String {
+        let target = "\(field.isSigned ? "i" : "u")\(field.width) \(field.offset)"
+        let mode = overflow == .wrap ? "WRAP" : overflow == .saturate ? "SAT" : "FAIL"
+        return action == .get ? " GET \(target)" : " OVERFLOW \(mode) \(action == .set ? "SET" : "INCRBY") \(target) \(number)"
+    }
+}
+
+extension BitField {
+    private var smallest: Int64 { isSigned ? -1 << (Int64(width) - 1) : 0 }
+    private var largest: Int64 { isSigned ? ~smallest : Int64(UInt64.max >> (64 - UInt64(width))) }
+
+    /// The number that is stored for `number`. Nil if it does not fit and the overflow is to fail.
+    fileprivate func fitting(_ number: Int64, _ overflow: BitFieldOperation.Overflow) -> Int64? {
+        // Redis takes a negative number for a large one if the field has no sign.
+        let isAbove = number > largest || (!isSigned && number < 0)
+        return fitting(number, isAbove: isAbove, isBelow: number < smallest, overflow)
+    }
+
+    fileprivate func fitting(_ number: Int64, plus amount: Int64, _ overflow: BitFieldOperation.Overflow) -> Int64? {
+        let (sum, wraps) = number.addingReportingOverflow(amount)
+        return fitting(sum, isAbove: wraps ? amount > 0 : sum > largest, isBelow: wraps ? amount < 0 : sum < smallest, overflow)
+    }
+
+    private func fitting(_ number: Int64, isAbove: Bool, isBelow: Bool, _ overflow: BitFieldOperation.Overflow) -> Int64? {
+        guard isAbove || isBelow else { return number }
+        return switch overflow {
+        case .wrap: self.number(UInt64(bitPattern: number))
+        case .saturate: isAbove ? largest : smallest
+        case .fail: nil
+        }
+    }
+}
+
+extension BitField {
+    /// The single bit at an offset.
+    init(_ request: CommandRequest, bitAt index: Int) throws(RequestError) {
+        self.init(offset: try Self.offset(request.arguments[index], unit: 1))
+    }
+
+    /// A type such as `i16` or `u8`, and an offset. An offset that begins with `#` counts in fields of this width.
+    init(_ options: inout CommandOptions) throws(RequestError) {
+        let arguments = options.request.arguments
+        let (type, position) = (arguments[try options.next()], arguments[try options.next()])
+        let width = Int64(digits: UnsafeRawBufferPointer(rebasing: type.dropFirst())) ?? 0
+        self.init(width: UInt8(clamping: width), isSigned: type.first == UInt8(ascii: "i"))
+        guard isSigned || type.first == UInt8(ascii: "u"), hasValidWidth else {
+            throw RequestError("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
+        }
+        let countsFields = position.first == UInt8(ascii: "#")
+        offset = try Self.offset(UnsafeRawBufferPointer(rebasing: position.dropFirst(countsFields ? 1 : 0)), unit: countsFields ? width : 1)
+    }
+
+    private static func offset(_ digits: UnsafeRawBufferPointer, unit: Int64) throws(RequestError) -> UInt32 {
+        guard let (bits, overflows) = Int64(digits: digits)?.multipliedReportingOverflow(by: unit), !overflows,
+            let offset = UInt32(exactly: bits)
+        else { throw RequestError("ERR bit offset is not an integer or out of range") }
+        return offset
+    }
+}

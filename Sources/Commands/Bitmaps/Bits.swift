@@ -1,0 +1,60 @@
+/// Bits of a value. Bit 0 is the highest bit of the first byte.
+extension [UInt8] {
+    /// The number of bits that are 1. `range` is not empty, and lies within the value.
+    func countOfOnes(in range: Range<Int>) -> Int {
+        let first = range.lowerBound / 8
+        let last = (range.upperBound - 1) / 8
+        let before = (self[first] >> (8 - range.lowerBound % 8)).nonzeroBitCount
+        let after = (self[last] & (0xFF >> (range.upperBound - last * 8))).nonzeroBitCount
+        return withUnsafeBytes { UnsafeRawBufferPointer(rebasing: $0[first...last]).countOfOnes } - before - after
+    }
+
+    /// The first bit that is 1, or 0. `range` is not empty, and lies within the value.
+    func firstBit(_ isOne: Bool, in range: Range<Int>) -> Int? {
+        let inversion: UInt8 = isOne ? 0 : 0xFF
+        var index = range.lowerBound / 8
+        // The first byte may hold bits that lie before the range.
+        var byte = (self[index] ^ inversion) & (0xFF >> (range.lowerBound % 8))
+        if byte == 0 {
+            guard let next = self[(index + 1)..<(range.upperBound + 7) / 8].firstIndex(where: { $0 != inversion }) else { return nil }
+            index = next
+            byte = self[index] ^ inversion
+        }
+        let position = index * 8 + byte.leadingZeroBitCount
+        return position < range.upperBound ? position : nil
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    fileprivate var countOfOnes: Int {
+        let wordsEnd = count - count % 8
+        var total = 0
+        for offset in stride(from: 0, to: wordsEnd, by: 8) {
+            total += loadUnaligned(fromByteOffset: offset, as: UInt64.self).nonzeroBitCount
+        }
+        for offset in wordsEnd..<count { total += self[offset].nonzeroBitCount }
+        return total
+    }
+}
+
+/// What `BITOP` does with values. The shorter ones count as if zeros followed.
+enum BitwiseOperation: UInt8, Hashable, Sendable {
+    case and = 1
+    case or = 2
+    case xor = 3
+    /// Takes one value.
+    case not = 4
+
+    /// Changes `result` to what the operation makes of it and `value`.
+    func combine(_ value: [UInt8], into result: inout [UInt8]) {
+        result.grow(to: value.count)
+        switch self {
+        case .and:
+            for index in value.indices { result[index] &= value[index] }
+            for index in value.count..<result.count { result[index] = 0 }
+        case .or: for index in value.indices { result[index] |= value[index] }
+        case .xor: for index in value.indices { result[index] ^= value[index] }
+        case .not: for index in value.indices { result[index] = ~value[index] }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+/// Every operation, with blank operands. To add one, add it to the list of its data type.
+package enum Catalog {
+    private static let strings: [any DataOperation] = [
+        SetString(), SetStrings(), Append(), SetRange(), GetAndDelete(), DeleteIfEqual(), Increment(), IncrementDecimal(), GetStrings(),
+        SetStringsWithTTL(), GetLength(), GetRange(), CompareStrings(),
+    ]
+
+    private static let bitmaps: [any DataOperation] = [ChangeBits(), CombineBits(), ReadBits(), CountBits(), FindBit()]
+
+    private static let hyperLogLogs: [any DataOperation] = [HyperLogLogAdd(), HyperLogLogCount(), HyperLogLogMerge()]
+
+    private static let keys: [any DataOperation] = [
+        DeleteKeys(), Flush(), CopyKey(), RenameKey(), Expire(), GetAndExpire(), GetTimeToLive(), CountExisting(), GetType(), GetEncoding(),
+        EstimateSize(),
+    ]
+
+    /// What hashes, sets and sorted sets have in common.
+    private static let members: [any DataOperation] = [Count(), MemberScan(), RandomMembers(), GetMembers(), RemoveMembers()]
+
+    private static let hashes: [any DataOperation] = [
+        HashSet(), HashTake(), HashIncrement(), HashIncrementDecimal(), HashAll(), HashInspect(), HashExpire(), HashPersist(),
+        HashGetAndExpire(), HashSetWithTTL(), HashTimes(),
+    ]
+
+    private static let sets: [any DataOperation] = [SetAdd(), SetPop(), SetMove(), SetAll(), SetCombine(), SetCombineInto()]
+
+    private static let sorting: [any DataOperation] = [Sort(), SortInto()]
+
+    private static let sortedSets: [any DataOperation] = [
+        SortedSetAdd(), SortedSetPop(), SortedSetRemoveRange(), SortedSetRank(), SortedSetCount(), SortedSetReadRange(),
+        SortedSetStoreRange(), SortedSetCombine(), SortedSetStoreCombined(),
+    ]
+
+    private static let geospatial: [any DataOperation] = [GeoSearch(), GeoSearchStore()]
+
+    private static let lists: [any DataOperation] = [
+        ListPush(), ListPop(), ListMove(), ListSet(), ListInsert(), ListRemove(), ListTrim(), ListRange(), ListGet(), ListFind(),
+    ]
+
+    private static let streams: [any DataOperation] = [
+        StreamAdd(), StreamRemove(), StreamTrim(), StreamRange(), StreamRead(), StreamSetID(), StreamDescribe(), GroupSetID(),
+        GroupRemove(), ConsumerChange(), GroupRead(), GroupAcknowledge(), GroupPending(), GroupClaim(), GroupClaimNext(),
+    ]
+
+    private static let dumps: [any DataOperation] = [Dump(), Restore()]
+
+    private static let blocking: [any DataOperation] = [AwaitElements(), StopAwaiting(), StreamLastIDs()]
+
+    /// Commands that have no operation of their own: `GET`, and the reads of all keys.
+    private static let otherCommands: [DataCommand] = [.get] + DataCommand.keyspace
+
+    private static let operations: [any DataOperation] = [
+        strings, bitmaps, hyperLogLogs, keys, members, hashes, sets, sorting, sortedSets, geospatial, lists, streams, dumps, blocking,
+    ].flatMap { $0 }
+
+    package static let commands: [DataCommand] = otherCommands + operations.flatMap { type(of: $0).commands }
+
+    /// One value for each code.
+    package static let variants: [any DataOperation] = operations.flatMap { $0.erasedVariants }
+
+    private static let reads: [(any ReadOperation)?] = table { $0 as? any ReadOperation }
+    private static let writes: [(any WriteOperation)?] = table { $0 as? any WriteOperation }
+
+    /// The blank operation with this code, from which decoding starts.
+    package static func read(_ number: UInt8, isCollection: Bool) -> (any ReadOperation)? { reads[index(number, isCollection)] }
+    package static func write(_ number: UInt8, isCollection: Bool) -> (any WriteOperation)? { writes[index(number, isCollection)] }
+
+    private static func index(_ number: UInt8, _ isCollection: Bool) -> Int { Int(number) + (isCollection ? 256 : 0) }
+
+    private static func table<Entry>(of cast: (any DataOperation) -> Entry?) -> [Entry?] {
+        var table = [Entry?](repeating: nil, count: 512)
+        for operation in variants {
+            guard let entry = cast(operation) else { continue }
+            let index = index(operation.code.number, operation.code.isCollection)
+            precondition(table[index] == nil, "each code names one operation")
+            table[index] = entry
+        }
+        return table
+    }
+}
+
+extension DataOperation {
+    fileprivate var erasedVariants: [any DataOperation] { variants }
+}

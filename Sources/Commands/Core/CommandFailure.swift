@@ -1,0 +1,91 @@
+/// The reason why an applied command changed nothing. It is the same on every replica.
+package enum CommandFailure: UInt8, Error, Hashable, Sendable {
+    case notAnInteger = 1
+    case overflow = 2
+    case valueTooLarge = 3
+    /// The session is unknown or has expired; this attempt was not applied.
+    case noSession = 4
+    /// The session has already forgotten the outcome of this sequence number; this attempt was not applied.
+    case alreadyAnswered = 5
+    /// The session holds as many unanswered outcomes as it may; this attempt was not applied.
+    case sessionFull = 6
+    /// The command sent before this one has not been applied, or a script's premises do not hold. This attempt was not applied.
+    case outOfOrder = 7
+    case notADecimal = 8
+    case notFinite = 9
+    case noSuchKey = 10
+    /// The table for `LCS` would be too large.
+    case comparisonTooLarge = 11
+    /// A key has expired, and the log does not say so yet. This never leaves the leader.
+    case expiryPending = 12
+    case answersTooLarge = 13
+    case noLibrary = 14
+    case libraryExists = 15
+    case functionExists = 16
+    case wrongKind = 17
+    case fieldNotAnInteger = 18
+    case fieldNotADecimal = 19
+    case scoreNotANumber = 20
+    case indexOutOfRange = 21
+    case noGroup = 22
+    case groupExists = 23
+    case streamIDTooSmall = 24
+    case streamFull = 25
+    case streamMissing = 26
+    case scoresNotNumbers = 27
+    case streamBehindLast = 28
+    case streamBehindRemoved = 29
+    case streamCountTooSmall = 30
+    /// Another shard has the key, or gets it at the moment.
+    case keysElsewhere = 31
+    /// A newer attempt to move the keys has begun.
+    case transferOutdated = 32
+    /// Keys can't move to a shard that has keys of its own.
+    case shardNotEmpty = 33
+    case notAHyperLogLog = 41
+    /// The member around which a geospatial search looks does not exist.
+    case noCenterMember = 42
+
+    package var errorText: String {
+        switch self {
+        case .notAnInteger: "ERR value is not an integer or out of range"
+        case .overflow: "ERR increment or decrement would overflow"
+        case .notADecimal: "ERR value is not a valid float"
+        case .notFinite: "ERR increment would produce NaN or Infinity"
+        case .noSuchKey: "ERR no such key"
+        case .keysElsewhere: "TRYAGAIN the keys are moving to another shard: nothing happened"
+        case .transferOutdated: "ERR the keys have begun to move again: nothing happened"
+        case .shardNotEmpty: "ERR keys can only move to a shard that has none: nothing happened"
+        case .expiryPending: "UNAVAILABLE a key has just expired: nothing happened"
+        case .answersTooLarge:
+            "ERR the answer takes more than \(Outcome.bytesMax >> 20) MiB, or \(Outcome.transactionBytesMax >> 20) MiB in a transaction, or more than one node sends another: nothing happened, ask for less"
+        case .wrongKind: "WRONGTYPE Operation against a key holding the wrong kind of value"
+        case .fieldNotAnInteger: "ERR hash value is not an integer"
+        case .fieldNotADecimal: "ERR hash value is not a float"
+        case .scoreNotANumber: "ERR resulting score is not a number (NaN)"
+        case .scoresNotNumbers: "ERR One or more scores can't be converted into double"
+        case .indexOutOfRange: "ERR index out of range"
+        case .noGroup: "NOGROUP No such key or consumer group"
+        case .groupExists: "BUSYGROUP Consumer Group name already exists"
+        case .streamIDTooSmall: "ERR The ID specified in XADD is equal or smaller than the target stream top item"
+        case .streamBehindLast: "ERR The ID specified in XSETID is smaller than the target stream top item"
+        case .streamBehindRemoved: "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"
+        case .streamCountTooSmall: "ERR The entries_added specified in XSETID is smaller than the target stream length"
+        case .streamFull: "ERR The stream has exhausted the last possible ID, unable to add more items"
+        case .streamMissing:
+            "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
+        case .notAHyperLogLog: "WRONGTYPE Key is not a valid HyperLogLog string value."
+        case .noCenterMember: "ERR could not decode requested zset member"
+        case .noLibrary: "ERR Library not found"
+        case .libraryExists: "ERR Library already exists"
+        case .functionExists: "ERR Function already exists"
+        case .comparisonTooLarge: "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
+        case .valueTooLarge: "ERR string exceeds maximum allowed size (value-bytes)"
+        // An earlier attempt may have been applied, so it could be wrong to report a definite failure.
+        case .noSession: "INDETERMINATE the node's session with the shard has expired"
+        case .alreadyAnswered: "INDETERMINATE the command has been answered before"
+        case .sessionFull: "BUSY the node's session with the shard holds as many unanswered results as it may"
+        case .outOfOrder: "UNAVAILABLE the command came before one that was handed over earlier: nothing happened"
+        }
+    }
+}

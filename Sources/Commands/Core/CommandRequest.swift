@@ -1,0 +1,236 @@
+package import RESP
+package import Rows
+
+/// Parses requests that concern keys. Connections, transactions and scripts all go through it. It changes nothing, so any thread may use it.
+package final class CommandParser: Sendable {
+    /// Takes every request that any node's parser takes, and finds the same keys in it.
+    package static let unlimited: CommandParser = CommandParser(
+        keyBytesMax: .max, valueBytesMax: Int(Int32.max), commandBytesMax: .max, wallClockMicroseconds: { 0 }, random: { 0 })
+
+    package let keyBytesMax: Int
+    package let valueBytesMax: Int
+    /// The largest command that can be sent to a leader and replicated by it.
+    package let commandBytesMax: Int
+    package let wallClockMicroseconds: @Sendable () -> UInt64
+    package let random: @Sendable () -> UInt64
+
+    package init(
+        keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
+        random: @escaping @Sendable () -> UInt64
+    ) {
+        (self.keyBytesMax, self.valueBytesMax, self.commandBytesMax) = (keyBytesMax, valueBytesMax, commandBytesMax)
+        (self.wallClockMicroseconds, self.random) = (wallClockMicroseconds, random)
+    }
+
+    /// Requires that the arguments have the command's arity.
+    package func parse(
+        _ command: DataCommand, _ arguments: Arguments, in database: Database, encodings: EncodingBounds = .standard
+    ) throws(RequestError) -> ParsedCommand {
+        let request = CommandRequest(
+            name: command.description.name, arguments: arguments, parser: self, encodings: encodings, database: database)
+        let parsed: ParsedCommand
+        do { parsed = try command.parse(request) } catch { throw RequestError(thrown: error) }
+        try checkSize(of: parsed)
+        return parsed
+    }
+
+    /// A key or a channel as the client names it.
+    package func name(_ arguments: Arguments, _ index: Int) throws(RequestError) -> Bytes {
+        let count = arguments[index].count
+        guard count <= keyBytesMax else { throw RequestError("ERR key of \(count) bytes is over the limit of \(keyBytesMax) (key-bytes)") }
+        return arguments.copy(index)
+    }
+
+    package func value(_ arguments: Arguments, _ index: Int) throws(RequestError) -> Bytes {
+        try checkValue(byteCount: arguments[index].count)
+        return arguments.copy(index)
+    }
+
+    func checkValue(byteCount: Int) throws(RequestError) {
+        guard byteCount > valueBytesMax else { return }
+        throw RequestError("ERR value of \(byteCount) bytes is over the limit of \(valueBytesMax) (value-bytes)")
+    }
+
+    private func checkSize(of parsed: ParsedCommand) throws(RequestError) {
+        let (byteCount, noun): (Int, String)
+        switch parsed {
+        case .write(let write, _): (byteCount, noun) = (write.entryByteCount, "write")
+        case .read(let read, _): (byteCount, noun) = (read.byteCount, "read")
+        case .blocking(let command, _): return try checkSize(of: command)
+        case .keyspace(.scan(_, _, let pattern?, _), _, _), .keyspace(.keys(let pattern), _, _): (byteCount, noun) = (pattern.count, "read")
+        case .get, .keyspace, .reply: return
+        }
+        // A procedure logs only the effects, which may be much shorter.
+        guard byteCount > commandBytesMax, parsed.operation?.hasProcedureFallback != true else { return }
+        throw RequestError("ERR a \(noun) of \(byteCount) bytes is over the limit of \(commandBytesMax): split it")
+    }
+}
+
+extension WriteOperation {
+    /// With the group's time, if its entry has one.
+    package var entryByteCount: Int { byteCount + (code.hasTime ? 8 : 0) }
+}
+
+extension RequestError {
+    package static let noDatabase: RequestError = RequestError(
+        "ERR DB index is out of range: there are databases 0 to \(Database.count - 1)")
+
+    init(_ failure: CommandFailure) { self.init(failure.errorText) }
+}
+
+/// The arguments of one request, as a command's parser reads them. The command's name has index 0.
+struct CommandRequest {
+    /// As in its description, for errors.
+    let name: String
+    let arguments: Arguments
+    let parser: CommandParser
+    let encodings: EncodingBounds
+    /// The database in which `key` names keys.
+    var database: Database
+
+    var count: Int { arguments.count }
+
+    func key(_ index: Int) throws(RequestError) -> Key { database.stored(try parser.name(arguments, index)) }
+    func keys(_ indexes: Range<Int>) throws(RequestError) -> [Key] { try indexes.map(key) }
+    func keys(from first: Int) throws(RequestError) -> [Key] { try keys(first..<max(first, count)) }
+
+    /// A value, element or field, which may not be longer than `value-bytes`.
+    func value(_ index: Int) throws(RequestError) -> Bytes { try parser.value(arguments, index) }
+    func values(from first: Int) throws(RequestError) -> [Bytes] { try (first..<max(first, count)).map(value) }
+
+    /// An argument of any length.
+    func bytes(_ index: Int) -> Bytes { arguments.copy(index) }
+    func integer(_ index: Int) throws(RequestError) -> Int64 { try arguments.number(at: index) }
+    func isWord(_ index: Int, _ word: StaticString) -> Bool { arguments.isWord(index, word) }
+
+    /// An integer from `minimum` on. Anything else gets this error.
+    func integer(_ index: Int, from minimum: Int64, else error: String) throws(RequestError) -> Int64 {
+        guard let number = arguments.integer(index), number >= minimum else { throw RequestError(error) }
+        return number
+    }
+
+    /// `numkeys key …`: the keys, and the index after them.
+    func countedKeys(at index: Int) throws(RequestError) -> (keys: [Key], next: Int) {
+        let keyCount = try integer(index, from: 1, else: "ERR numkeys should be greater than 0")
+        guard keyCount < count - index else { throw RequestError("ERR Number of keys can't be greater than number of args") }
+        let next = index + 1 + Int(keyCount)
+        return (try keys(index + 1..<next), next)
+    }
+
+    /// `key [count]` of a pop from one key.
+    func optionalPopCount() throws(RequestError) -> Int64? {
+        count == 3 ? try integer(2, from: 0, else: "ERR value is out of range, must be positive") : nil
+    }
+
+    /// `[COUNT count]` at the end of a pop from several keys.
+    func popCount(at index: Int) throws(RequestError) -> Int64 {
+        guard index < count else { return 1 }
+        guard index + 2 == count, isWord(index, "COUNT") else { throw .syntax }
+        return try integer(index + 1, from: 1, else: "ERR count should be greater than 0")
+    }
+
+    /// The cursor of a scan. Redis allows leading zeros here.
+    func cursor(_ index: Int) throws(RequestError) -> UInt64 {
+        let digits = UnsafeRawBufferPointer(rebasing: arguments[index].drop { $0 == UInt8(ascii: "0") })
+        guard let cursor = digits.isEmpty ? 0 : UInt64(digits: digits) else { throw RequestError("ERR invalid cursor") }
+        return cursor
+    }
+
+    /// A timeout in seconds, which may have decimals. Returns milliseconds.
+    func timeout(_ index: Int) throws(RequestError) -> Int64 {
+        guard let seconds = Double(arguments.text(index)), seconds.isFinite else {
+            throw RequestError("ERR timeout is not a float or out of range")
+        }
+        guard seconds >= 0 else { throw RequestError("ERR timeout is negative") }
+        guard seconds < 1e15 else { throw RequestError("ERR timeout is out of range") }
+        return Int64((seconds * 1000).rounded(.up))
+    }
+
+    /// Refuses a TTL that does not fit into 64 bits of milliseconds since 1970, as Redis does.
+    func timeToLive(_ index: Int, _ unit: TimeUnit) throws(RequestError) -> TimeToLive {
+        let (number, overflows) = try integer(index).multipliedReportingOverflow(by: unit.isInSeconds ? 1000 : 1)
+        guard !overflows else { throw invalidTimeToLive }
+        if unit.isInstant { return .until(number) }
+        guard !number.addingReportingOverflow(Int64(parser.wallClockMicroseconds() / 1000)).overflow else { throw invalidTimeToLive }
+        return .milliseconds(number)
+    }
+
+    func positiveTimeToLive(_ index: Int, _ unit: TimeUnit) throws(RequestError) -> TimeToLive {
+        let timeToLive = try timeToLive(index, unit)
+        guard try integer(index) > 0 else { throw invalidTimeToLive }
+        return timeToLive
+    }
+
+    var invalidTimeToLive: RequestError { RequestError("ERR invalid expire time in '\(name)' command") }
+
+    func word(_ index: Int) -> OptionWord { OptionWord(arguments: arguments, index: index) }
+    func options(from index: Int) -> CommandOptions { CommandOptions(request: self, index: index) }
+}
+
+/// How a command gives a time: in seconds or milliseconds, from now on or since 1970.
+enum TimeUnit: Sendable {
+    case seconds, milliseconds, instantInSeconds, instantInMilliseconds
+
+    var isInstant: Bool { self == .instantInSeconds || self == .instantInMilliseconds }
+    var isInSeconds: Bool { self == .seconds || self == .instantInSeconds }
+}
+
+/// An argument that matches a word in upper or lower case, without being copied.
+struct OptionWord {
+    let arguments: Arguments
+    let index: Int
+
+    static func ~= (word: StaticString, option: OptionWord) -> Bool { option.arguments.isWord(option.index, word) }
+}
+
+/// Reads the options of a request from left to right. An operand that is missing is a syntax error.
+struct CommandOptions {
+    let request: CommandRequest
+    /// The next argument.
+    private(set) var index: Int
+
+    var hasMore: Bool { index < request.count }
+    var remainingCount: Int { request.count - index }
+
+    /// Takes the next argument if it is this word, and at least `operands` arguments follow.
+    mutating func take(_ word: StaticString, operands: Int = 0) -> Bool {
+        guard index + operands < request.count, request.isWord(index, word) else { return false }
+        index += 1
+        return true
+    }
+
+    /// Takes the next argument if it is one of these words, and returns its value.
+    mutating func take<Value>(_ words: KeyValuePairs<StaticString, Value>) -> Value? { words.first { take($0.key) }?.value }
+
+    /// Takes the next argument for a `switch` over the options. Nil at the end of the request.
+    mutating func word() -> OptionWord? { (try? next()).map(request.word) }
+
+    /// Takes the next argument, and returns its index.
+    mutating func next() throws(RequestError) -> Int {
+        guard hasMore else { throw .syntax }
+        index += 1
+        return index - 1
+    }
+
+    mutating func integer() throws(RequestError) -> Int64 { try request.integer(try next()) }
+    mutating func bytes() throws(RequestError) -> Bytes { request.bytes(try next()) }
+    mutating func value() throws(RequestError) -> Bytes { try request.value(try next()) }
+    mutating func key() throws(RequestError) -> Key { try request.key(try next()) }
+
+    /// Only an integer below `minimum` gets this error.
+    mutating func integer(from minimum: Int64, else error: String) throws(RequestError) -> Int64 {
+        let number = try integer()
+        guard number >= minimum else { throw RequestError(error) }
+        return number
+    }
+
+    mutating func timeUnit() -> TimeUnit? {
+        take("EX") ? .seconds : take("PX") ? .milliseconds : take("EXAT") ? .instantInSeconds : take("PXAT") ? .instantInMilliseconds : nil
+    }
+
+    /// Takes `EX seconds`, `PX milliseconds`, `EXAT seconds` or `PXAT milliseconds` if one of them comes next.
+    mutating func timeToLive() throws(RequestError) -> TimeToLive? {
+        guard let unit = timeUnit() else { return nil }
+        return try request.positiveTimeToLive(try next(), unit)
+    }
+}

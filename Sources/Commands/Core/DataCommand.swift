@@ -1,0 +1,123 @@
+package import RESP
+package import Rows
+
+/// A command that concerns keys: its description, and how its requests are parsed.
+package struct DataCommand: Sendable {
+    package let description: CommandDescription
+    /// Gets only requests that have the command's arity. Throws `RequestError`.
+    let parse: @Sendable (CommandRequest) throws -> ParsedCommand
+
+    init(
+        _ name: String, arity: Int, _ flags: [CommandDescription.Flag], keys: KeyPositions = .none, _ group: CommandDescription.Group,
+        categories: [CommandDescription.Category]? = nil, tips: [CommandDescription.Tip] = [], since: String, complexity: String = "O(1)",
+        _ summary: String, parse: @escaping @Sendable (CommandRequest) throws -> ParsedCommand
+    ) {
+        let categories = (categories ?? group.categories) + (flags.contains(.blocking) ? [.blocking] : [])
+        description = CommandDescription(
+            name, arity: arity, flags, keys: keys, group, categories: categories, tips: tips, since: since, complexity: complexity, summary)
+        self.parse = parse
+    }
+}
+
+extension [DataCommand] {
+    /// The commands of an operation that has only one.
+    static func single(
+        _ name: String, arity: Int, _ flags: [CommandDescription.Flag], keys: KeyPositions, _ group: CommandDescription.Group,
+        categories: [CommandDescription.Category]? = nil, tips: [CommandDescription.Tip] = [], since: String, complexity: String = "O(1)",
+        _ summary: String, parse: @escaping @Sendable (CommandRequest) throws -> ParsedCommand
+    ) -> [DataCommand] {
+        [
+            DataCommand(
+                name, arity: arity, flags, keys: keys, group, categories: categories, tips: tips, since: since, complexity: complexity,
+                summary, parse: parse)
+        ]
+    }
+}
+
+/// What a request asks for.
+package enum ParsedCommand: Sendable {
+    /// The most frequent read has a direct path.
+    case get(Key)
+    case read(any ReadOperation, ReplyForm)
+    case write(any WriteOperation, ReplyForm)
+    /// Waits until there is something to take, and then does what the command within does. In a transaction or a script it does not wait.
+    indirect case blocking(ParsedCommand, Blocking)
+    /// A read of all keys of a database, which every shard answers for its own.
+    case keyspace(KeyspaceRead, Database, ReplyForm)
+    /// The reply needs no shard.
+    case reply(Reply)
+}
+
+package enum KeyspaceRead: Hashable, Sendable {
+    case scan(cursor: UInt64, count: Int, pattern: Bytes?, kind: KeyKind?)
+    case keys(pattern: Bytes)
+    case count
+    case randomKey
+}
+
+/// What a blocked client waits for.
+package struct Blocking: Sendable {
+    package enum Awaited: Hashable, Sendable {
+        case elements(Collection.Kind)
+        /// For each key, an entry after this ID.
+        case entries([StreamID])
+        /// An entry that this consumer group has not read.
+        case groupEntries(Bytes)
+    }
+
+    package let keys: [Key]
+    package let awaited: Awaited
+    /// 0 waits for ever.
+    package let timeoutMilliseconds: Int64
+}
+
+/// Turns the outcome of an operation into its client's reply.
+package struct ReplyForm: Sendable {
+    private let make: @Sendable (Outcome) -> Reply?
+
+    /// `make` returns nil for an outcome that it does not expect, also for a failure.
+    package init(_ make: @escaping @Sendable (Outcome) -> Reply?) { self.make = make }
+
+    /// The outcome may come from another node, so one of the wrong kind fails only this command, and not the process.
+    package func reply(to outcome: Outcome) -> Reply {
+        if let reply = make(outcome) { return reply }
+        if case .failed(let failure) = outcome { return .error(failure.errorText) }
+        return .error("INDETERMINATE the outcome is not of the command's kind")
+    }
+
+    package static func value(_ make: @escaping @Sendable (Bytes?) -> Reply?) -> ReplyForm {
+        ReplyForm { if case .value(let value) = $0 { make(value) } else { nil } }
+    }
+
+    package static func values(_ make: @escaping @Sendable ([Bytes?]) -> Reply?) -> ReplyForm {
+        ReplyForm { if case .values(let values) = $0 { make(values) } else { nil } }
+    }
+
+    package static func integer(_ make: @escaping @Sendable (Int64) -> Reply?) -> ReplyForm {
+        ReplyForm { if case .integer(let number) = $0 { make(number) } else { nil } }
+    }
+
+    package static func integers(_ make: @escaping @Sendable ([Int64?]) -> Reply?) -> ReplyForm {
+        ReplyForm { if case .integers(let numbers) = $0 { make(numbers) } else { nil } }
+    }
+
+    /// For an operation that does all or nothing.
+    static func applied(_ applied: Reply, else notApplied: Reply) -> ReplyForm {
+        ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? applied : notApplied } else { nil } }
+    }
+
+    package static let ok: ReplyForm = ReplyForm { if case .integer = $0 { .ok } else { $0 == .done ? .ok : nil } }
+    package static let value: ReplyForm = ReplyForm { if case .value(let value) = $0 { .string(value) } else { nil } }
+    static let values: ReplyForm = .values { .strings($0) }
+    static let firstValue: ReplyForm = .values { .string($0.first ?? nil) }
+    static let integer: ReplyForm = .integer { .integer($0) }
+    static let integers: ReplyForm = .integers { .array($0.map(Reply.number)) }
+    static let firstInteger: ReplyForm = .integers { $0.count <= 1 ? .number($0.first ?? nil) : nil }
+    static let okOrNull: ReplyForm = ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? .ok : .null } else { nil } }
+    static let oneOrZero: ReplyForm = .applied(.integer(1), else: .integer(0))
+
+    /// The cursor and the items of a scan.
+    static let page: ReplyForm = ReplyForm {
+        if case .page(let next, let items) = $0 { .array([.text(String(next)), .strings(items)]) } else { nil }
+    }
+}

@@ -1,0 +1,179 @@
+package import Rows
+
+/// What one or several related commands do with keys. The type has the operands, and says in one file how they are parsed, which keys they
+/// name, how they are encoded, and what the client is told. `Catalog` lists all such types.
+package protocol DataOperation: Equatable, Sendable {
+    /// The commands whose requests become this operation.
+    static var commands: [DataCommand] { get }
+
+    var code: OperationCode { get }
+
+    /// How `decree inspect` and errors call it.
+    var name: String { get }
+
+    /// Passes each operand to `coder`, in the order of the byte form. This one list serves encoding, decoding, the size and the keys.
+    mutating func operands(_ coder: inout OperandCoder)
+
+    /// If `code` depends on the operands: one value for each code. Decoding starts from these.
+    var variants: [Self] { get }
+
+    /// Patterns of further keys that it reads. The first `*` of each stands for any bytes.
+    var keyPatterns: [Bytes] { get }
+
+    /// False if it calls the C library's `sin`, `log` and the like, whose results differ between machines. It must then stay out of the log.
+    var isPortable: Bool { get }
+
+    /// Whether the leader runs the request as a procedure if the operation is not portable, or the group's feature level is too low for it.
+    var hasProcedureFallback: Bool { get }
+}
+
+/// An operation that changes nothing, so that it needs no entry in the log.
+package protocol ReadOperation: DataOperation {
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome
+
+    /// The same read as a script runs it.
+    var inScript: Self { get }
+}
+
+/// An operation that goes through the log. Every replica must come to the same result, so it uses only its operands, the rows and the context.
+package protocol WriteOperation: DataOperation {
+    /// If it throws `WrongKind`, it does so before its first change. Any other error comes from `rows`, and stops the replica.
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome
+
+    /// The keyspace notifications for a key that it has written.
+    func events(for key: Key) -> [KeyEvent]
+
+    /// The same for a key that it has removed.
+    func events(forRemoved key: Key) -> [KeyEvent]
+
+    /// A leader accepts such an operation also while a disk is full.
+    var onlyRemoves: Bool { get }
+
+    /// Whether it may answer with many elements. If those can't reach the client, its changes are dropped: a pop would lose the elements.
+    var mayAnswerManyElements: Bool { get }
+
+    /// Whether it removes keys that it does not name.
+    var isFlush: Bool { get }
+
+    /// The string that it changes, if the work takes only microseconds once memory has that key.
+    var briefKey: Key? { get }
+
+    /// Puts back what `outcome` has taken, for a blocked client that has disconnected meanwhile.
+    func undoing(_ outcome: Outcome) -> (any WriteOperation)?
+
+    /// How `decree inspect` shows it.
+    func text(_ quoted: Quoting) -> String
+}
+
+/// A write whose changes can be expressed as writes of feature level 2. A procedure logs those instead of the operation.
+package protocol ComputedWrite: WriteOperation {
+    func effects(on rows: some ReadableRows, in context: OperationContext) throws -> (outcome: Outcome, writes: [any WriteOperation])
+}
+
+/// An operation whose keys are independent of each other, so that each shard may carry it out for its own keys.
+package protocol SplitsByShard: DataOperation {
+    init(keys: [Key])
+
+    /// Whether the outcome has a value for each key. Otherwise it is a number, and those of the shards add up.
+    static var answersEachKey: Bool { get }
+}
+
+/// How the byte form names an operation. A released number never changes its meaning.
+package struct OperationCode: Sendable {
+    /// Reads and writes have kinds of their own. Operations on collections share one kind, and are numbered within it.
+    package let number: UInt8
+    package let isCollection: Bool
+    /// The feature level that a group needs for the operation. An older replica would stop at it.
+    package let level: UInt16
+    /// Whether the leader adds the group's time to the entry.
+    package let hasTime: Bool
+    /// For a kind that no migration names: how the ledger's view `log_writes` reads its operands (`migrations/ledger/V0006_log_writes.sql`).
+    package var viewSteps: StaticString = ""
+
+    /// The operands follow each other as `operands` names them.
+    static func kind(_ number: UInt8, level: UInt16 = 2, hasTime: Bool = false, viewSteps: StaticString = "") -> OperationCode {
+        OperationCode(number: number, isCollection: false, level: level, hasTime: hasTime, viewSteps: viewSteps)
+    }
+
+    /// The operands are sorted into three lists: keys, numbers, and other strings. The ledger's views can read that without knowing the
+    /// operation, so new operations with one key take this form.
+    static func collection(_ number: UInt8, level: UInt16 = 2) -> OperationCode {
+        OperationCode(number: number, isCollection: true, level: level, hasTime: true)
+    }
+}
+
+/// What an operation may know besides the rows.
+package struct OperationContext {
+    /// The slot of the entry; 0 outside of the log.
+    let slot: UInt64
+    /// The group's time, which may be later than that of the rows. It counts only for reported TTLs and idle times.
+    let now: UInt64
+    /// The longest value that any command makes. A cluster's own limit is lower, and is an operand.
+    let valueBytesMax: Int
+    /// The entry was proposed below feature level 3, and has to give the result that release 0.2.0 gets (docs/protocol.md, "Sizes").
+    let isSecondLevel: Bool
+    /// The entry's own limit on the size of its answer; `Int.max` if it has none.
+    let answerBytesMax: Int
+
+    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, answerBytesMax: Int) {
+        (self.slot, self.now, self.valueBytesMax) = (slot, now, valueBytesMax)
+        (self.isSecondLevel, self.answerBytesMax) = (isSecondLevel, answerBytesMax)
+    }
+}
+
+/// Shows keys and values within a line of text.
+package struct Quoting {
+    private let quote: (Bytes) -> String
+
+    package init(_ quote: @escaping (Bytes) -> String) { self.quote = quote }
+
+    package func callAsFunction(_ bytes: Bytes) -> String { quote(bytes) }
+
+    package func callAsFunction(_ keys: [Bytes]) -> String {
+        keys.prefix(4).map(quote).joined(separator: " ") + (keys.count > 4 ? " … (\(keys.count) keys)" : "")
+    }
+}
+
+extension DataOperation {
+    package static var commands: [DataCommand] { [] }
+    package var variants: [Self] { [self] }
+    package var keyPatterns: [Bytes] { [] }
+    package var isPortable: Bool { true }
+    package var hasProcedureFallback: Bool { false }
+
+    /// `list move` for the type `ListMove`.
+    package var name: String {
+        String("\(Self.self)".flatMap { $0.isUppercase ? " \($0.lowercased())" : "\($0)" }.dropFirst())
+    }
+
+    package func isEqual(to other: any DataOperation) -> Bool { self == other as? Self }
+}
+
+extension ReadOperation {
+    package var inScript: Self { self }
+}
+
+extension WriteOperation {
+    /// A collection disappears with its last element, so the operation's own event comes first.
+    package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
+    package var onlyRemoves: Bool { false }
+    package var mayAnswerManyElements: Bool { false }
+    package var isFlush: Bool { false }
+    package var briefKey: Key? { nil }
+    package func undoing(_ outcome: Outcome) -> (any WriteOperation)? { nil }
+
+    package func text(_ quoted: Quoting) -> String {
+        let lists = collected()
+        return "\(name) \(quoted(lists.keys))" + (lists.strings.isEmpty ? "" : " " + quoted(lists.strings))
+    }
+}
+
+extension ComputedWrite {
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        let (outcome, writes) = try effects(on: rows, in: context)
+        for write in writes {
+            if case .failed(let failure) = try write.apply(to: &rows, in: context) { return .failed(failure) }
+        }
+        return outcome
+    }
+}

@@ -1,0 +1,59 @@
+/// Where the keys of a command stand among its arguments, as `COMMAND` tells clients. The name has position 0.
+package struct KeyPositions: Hashable, Sendable {
+    package typealias Access = CommandDescription.KeyAccess
+
+    /// Keys with which the command does the same. A negative `last` counts from the end.
+    package struct Run: Hashable, Sendable {
+        package let first: Int
+        package let last: Int
+        package let step: Int
+        package let access: [Access]
+        /// The argument at `first` is the number of keys, and they follow.
+        package var isCounted: Bool = false
+        /// The keys are the first half of what follows the word `STREAMS`.
+        package var isAfterStreams: Bool = false
+    }
+
+    package let runs: [Run]
+
+    // Clients learn of the other keys from the flag `movablekeys`, and from the description of each run.
+    private var fixed: [Run] { runs.filter { !$0.isCounted && !$0.isAfterStreams } }
+    package var first: Int { fixed.first?.first ?? 0 }
+    package var last: Int { fixed.last?.last ?? 0 }
+    package var step: Int { fixed.first?.step ?? 0 }
+
+    package static let none: KeyPositions = KeyPositions(runs: [])
+
+    package static func one(_ access: Access...) -> KeyPositions { run(1, 1, access) }
+    package static func all(_ access: Access...) -> KeyPositions { run(1, -1, access) }
+
+    package static func run(_ first: Int, _ last: Int, step: Int = 1, _ access: [Access]) -> KeyPositions {
+        KeyPositions(runs: [Run(first: first, last: last, step: step, access: access)])
+    }
+
+    package static func counted(at position: Int, step: Int = 1, _ access: Access...) -> KeyPositions {
+        KeyPositions(runs: [Run(first: position, last: 0, step: step, access: access, isCounted: true)])
+    }
+
+    static func + (left: KeyPositions, right: KeyPositions) -> KeyPositions { KeyPositions(runs: left.runs + right.runs) }
+
+    // What most commands do with their one key.
+
+    /// Asks only for its size or for whether it has an element. As in Redis, that needs no ACL right to read it.
+    static let inspects: KeyPositions = .one(.readOnly)
+    static let reads: KeyPositions = .one(.readOnly, .access)
+    static let inserts: KeyPositions = .one(.readWrite, .insert)
+    static let updates: KeyPositions = .one(.readWrite, .update)
+    static let deletes: KeyPositions = .one(.readWrite, .delete)
+    static let readsAndUpdates: KeyPositions = .one(.readWrite, .access, .update)
+    static let readsAndDeletes: KeyPositions = .one(.readWrite, .access, .delete)
+    /// Moves an element from the first key to the second.
+    static let moves: KeyPositions = readsAndDeletes + .run(2, 2, [.readWrite, .insert])
+}
+
+extension [CommandDescription.Flag] {
+    static let fastRead: Self = [.readonly, .fast]
+    static let fastWrite: Self = [.write, .denyoom, .fast]
+    static let slowWrite: Self = [.write, .denyoom]
+    static let fastRemoval: Self = [.write, .fast]
+}

@@ -1,0 +1,208 @@
+package import Rows
+
+/// The result of a command.
+package enum Outcome: Hashable, Sendable {
+    case done
+    /// `SET`: whether the condition held, and the previous value if it was asked for. Also for other commands that do all or nothing.
+    case set(isApplied: Bool, previous: [UInt8]?)
+    case value([UInt8]?)
+    case values([[UInt8]?])
+    case integer(Int64)
+    case integers([Int64?])
+    /// `next` is 0 at the end.
+    case page(next: UInt64, keys: [[UInt8]])
+    case type(String?)
+    /// The outcome of each command of a transaction. Nil if a watched key has changed.
+    case transaction([Outcome]?)
+    /// Nested outcomes.
+    case items([Outcome])
+    /// The command was applied, and changed nothing.
+    case failed(CommandFailure)
+
+    /// The largest answer to one command on collections. The command stops reading at this size, and fails.
+    package static let bytesMax: Int = 64 << 20
+    /// The same for all answers of a transaction that writes, which every replica keeps for a retry.
+    package static let transactionBytesMax: Int = 8 << 20
+}
+
+/// Collects an answer, and says when it has become too long.
+struct BoundedAnswer {
+    private(set) var values: [[UInt8]?] = []
+    private(set) var isTooLong = false
+    private var byteCount = 0
+
+    mutating func append(_ value: [UInt8]) { append(optional: value) }
+
+    mutating func append(optional value: [UInt8]?) {
+        byteCount += (value?.count ?? 0) + 16
+        isTooLong = byteCount > Outcome.bytesMax
+        values.append(value)
+    }
+
+    var outcome: Outcome { isTooLong ? .failed(.answersTooLarge) : .values(values) }
+}
+
+/// The byte form of an outcome. It is sent to the client's node, and kept in the session's record in the table. Numbers are little-endian,
+/// and counts are varints. An optional is 0, or its length + 1 and its bytes.
+///
+///     version u8: 1, kind u8, then by kind:
+///     1  done     nothing
+///     2  set      isApplied u8, previous value: optional
+///     3  value    optional
+///     4  values   count; each an optional
+///     5  integer  i64
+///     6  page     next u64, count of keys; each key: a count of bytes and the bytes
+///     7  type     optional, UTF-8
+///     8  failed   failure u8, as numbered in `CommandFailure`
+///     9  integers count; each 0 u8 for nil, or 1 u8 and i64. Only commands of feature level 2 have it, and the next one
+///     10 transaction  0 u8 if a watched key has changed; or 1 u8, count, and each outcome in this form
+///     11 items    count, and each outcome in this form; four levels deep at most, and one more in a transaction
+extension Outcome {
+    package static let version: UInt8 = 1
+
+    package var bytes: [UInt8] {
+        var writer = ByteWriter(capacity: byteCount)
+        write(to: &writer)
+        return writer.bytes
+    }
+
+    package init(bytes: [UInt8]) throws(CodingError) {
+        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try Outcome(from: &reader) }
+    }
+
+    /// The size that counts towards limits on memory: about the size in bytes. It is the same on every replica.
+    package var byteCount: Int {
+        switch self {
+        case .done, .integer, .type, .failed, .set(_, nil), .value(nil): 16
+        case .set(_, let bytes?), .value(let bytes?): 16 + bytes.count
+        case .values(let values): values.reduce(16) { $0 + 8 + ($1?.count ?? 0) }
+        case .integers(let numbers): 16 + 9 * numbers.count
+        case .page(_, let keys): keys.reduce(16) { $0 + 8 + $1.count }
+        case .transaction(let outcomes): outcomes?.reduce(16) { $0 + $1.byteCount } ?? 16
+        case .items(let outcomes): outcomes.reduce(16) { $0 + $1.byteCount }
+        }
+    }
+
+    package func write(to writer: inout ByteWriter) {
+        writer.write(Self.version)
+        writer.write(kind.rawValue)
+        switch self {
+        case .done: break
+        case .set(let isApplied, let previous):
+            writer.write(isApplied ? 1 : 0 as UInt8)
+            writer.write(optional: previous)
+        case .value(let value): writer.write(optional: value)
+        case .values(let values):
+            writer.writeVarint(UInt64(values.count))
+            for value in values { writer.write(optional: value) }
+        case .integer(let number): writer.write(number)
+        case .page(let next, let keys):
+            writer.write(next)
+            writer.write(list: keys)
+        case .type(let name): writer.write(optional: name.map { [UInt8]($0.utf8) })
+        case .failed(let failure): writer.write(failure.rawValue)
+        case .integers(let numbers):
+            writer.writeVarint(UInt64(numbers.count))
+            for number in numbers {
+                writer.write(number == nil ? 0 : 1 as UInt8)
+                if let number { writer.write(number) }
+            }
+        case .transaction(let outcomes):
+            writer.write(outcomes == nil ? 0 : 1 as UInt8)
+            guard let outcomes else { return }
+            writer.writeVarint(UInt64(outcomes.count))
+            for outcome in outcomes { outcome.write(to: &writer) }
+        case .items(let outcomes):
+            writer.writeVarint(UInt64(outcomes.count))
+            for outcome in outcomes { outcome.write(to: &writer) }
+        }
+    }
+
+    private static let depthMax = 5
+
+    package init(from reader: inout ByteReader) throws(CodingError) { self = try Outcome(from: &reader, depth: 0) }
+
+    private init(from reader: inout ByteReader, depth: Int) throws(CodingError) {
+        let version = try reader.read(UInt8.self)
+        guard version == Self.version else { throw .unknownVersion(version) }
+        let number = try reader.read(UInt8.self)
+        guard let kind = Kind(rawValue: number) else { throw .unknownKind(number) }
+        switch kind {
+        case .done: self = .done
+        case .set: self = .set(isApplied: try Self.flag(&reader, "whether a set was applied"), previous: try reader.readOptional())
+        case .value: self = .value(try reader.readOptional())
+        case .values:
+            self = .values(try (0..<reader.readCount()).map { _ throws(CodingError) in try reader.readOptional() })
+        case .integer: self = .integer(try reader.read())
+        case .page: self = .page(next: try reader.read(), keys: try reader.readList())
+        case .type:
+            let bytes = try reader.readOptional()
+            let name = bytes.flatMap { String(validating: $0, as: UTF8.self) }
+            guard name != nil || bytes == nil else { throw .malformed("the name of a type") }
+            self = .type(name)
+        case .failed:
+            let code = try reader.read(UInt8.self)
+            guard let failure = CommandFailure(rawValue: code) else { throw .malformed("a failure (\(code))") }
+            self = .failed(failure)
+        case .integers:
+            var numbers: [Int64?] = []
+            for _ in 0..<(try reader.readCount()) {
+                numbers.append(try Self.flag(&reader, "an optional number") ? reader.read(Int64.self) : nil)
+            }
+            self = .integers(numbers)
+        case .transaction:
+            let isApplied = try Self.flag(&reader, "whether a transaction was applied")
+            self = .transaction(isApplied ? try Self.parts(from: &reader, depth: depth) : nil)
+        case .items: self = .items(try Self.parts(from: &reader, depth: depth))
+        }
+    }
+
+    private static func flag(_ reader: inout ByteReader, _ meaning: String) throws(CodingError) -> Bool {
+        let byte = try reader.read(UInt8.self)
+        guard byte <= 1 else { throw .malformed(meaning) }
+        return byte == 1
+    }
+
+    private static func parts(from reader: inout ByteReader, depth: Int) throws(CodingError) -> [Outcome] {
+        // A forged answer must not take the reader's stack.
+        guard depth < depthMax else { throw .malformed("answers in answers") }
+        var outcomes: [Outcome] = []
+        for _ in 0..<(try reader.readCount()) {
+            let outcome = try Outcome(from: &reader, depth: depth + 1)
+            // Nil also stands for a list that does not exist.
+            if case .transaction(_?) = outcome { throw .malformed("a transaction in another one") }
+            outcomes.append(outcome)
+        }
+        return outcomes
+    }
+
+    private enum Kind: UInt8 {
+        case done = 1
+        case set = 2
+        case value = 3
+        case values = 4
+        case integer = 5
+        case page = 6
+        case type = 7
+        case failed = 8
+        case integers = 9
+        case transaction = 10
+        case items = 11
+    }
+
+    private var kind: Kind {
+        switch self {
+        case .done: .done
+        case .set: .set
+        case .value: .value
+        case .values: .values
+        case .integer: .integer
+        case .page: .page
+        case .type: .type
+        case .failed: .failed
+        case .integers: .integers
+        case .transaction: .transaction
+        case .items: .items
+        }
+    }
+}

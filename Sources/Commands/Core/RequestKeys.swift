@@ -1,0 +1,59 @@
+package import RESP
+package import Rows
+
+/// The keys that a request uses, as its client names them. ACLs and `COMMAND GETKEYS` go by these, before the request is carried out.
+package struct RequestKeys {
+    package private(set) var uses: [KeyUse] = []
+    /// Patterns by which it reads further keys.
+    package private(set) var patterns: [Bytes] = []
+
+    /// `command` is nil for one that the gateway defines. If options decide on the keys, the parsed operation says which they are. A request that
+    /// can't be parsed is never carried out, so the description's positions are enough.
+    package init(_ description: CommandDescription, _ command: DataCommand?, _ arguments: Arguments) {
+        let runs = description.keys.runs.filter { !$0.access.contains(.notKey) }
+        let isVariable = runs.contains { $0.access.contains(.variable) || $0.isAfterStreams }
+        let dependsOnOptions = isVariable || description.flags.contains(.movableKeys) && !runs.contains(where: \.isCounted)
+        let operation = dependsOnOptions ? command.flatMap { try? CommandParser.unlimited.parse($0, arguments, in: .first).operation } : nil
+        if !isVariable || operation == nil {
+            for run in runs { uses += run.indexes(in: arguments).map { KeyUse(key: arguments.copy($0), access: run.rights) } }
+        }
+        guard let operation else { return }
+        patterns = operation.keyPatterns.filter { $0.contains(UInt8(ascii: "*")) }
+        // As in Redis, `XREADGROUP` needs only the right to read.
+        let streams = runs.first(where: \.isAfterStreams)
+        let fixed = uses
+        uses += operation.keyUses.map { KeyUse(key: Database.name(of: $0.key), access: streams?.rights ?? $0.access) }
+            .filter { !fixed.contains($0) }
+    }
+}
+
+extension ParsedCommand {
+    package var operation: (any DataOperation)? {
+        switch self {
+        case .read(let read, _): read
+        case .write(let write, _): write
+        case .blocking(let command, _): command.operation
+        case .get, .keyspace, .reply: nil
+        }
+    }
+}
+
+extension KeyPositions.Run {
+    fileprivate func indexes(in arguments: Arguments) -> [Int] {
+        if isAfterStreams {
+            let first = (1..<arguments.count).first { arguments.isWord($0, "STREAMS") }.map { $0 + 1 } ?? arguments.count
+            return Array(first..<first + (arguments.count - first) / 2)
+        }
+        guard isCounted else {
+            return Array(stride(from: first, through: last < 0 ? arguments.count + last : min(last, arguments.count - 1), by: step))
+        }
+        let count = Int(clamping: arguments.count > first ? arguments.integer(first) ?? 0 : 0)
+        return Array(stride(from: first + 1, to: arguments.count, by: step).prefix(max(0, count)))
+    }
+
+    /// Asking whether a key exists, or for its size, needs no right to its value.
+    fileprivate var rights: KeyUse.Access {
+        let writes = access.contains { $0 == .insert || $0 == .update || $0 == .delete }
+        return (access.contains(.access) ? KeyUse.Access.read : []).union(writes ? .write : [])
+    }
+}

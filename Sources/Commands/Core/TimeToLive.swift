@@ -1,0 +1,68 @@
+import Rows
+
+/// The TTL that a command gives to a key or to a field.
+package enum TimeToLive: Hashable, Sendable {
+    case unlimited
+    /// The key keeps the time that it has.
+    case unchanged
+    /// In milliseconds of the log's time, from the command on. The key is deleted at once if this is not above 0.
+    case milliseconds(Int64)
+    /// In milliseconds since 1970.
+    case until(Int64)
+
+    /// When the key expires if it is written at `time`. Nil if that is not in the future.
+    func expiry(at time: UInt64) -> Expiry? {
+        switch self {
+        case .unlimited: return .never
+        case .unchanged: return .unchanged
+        case .milliseconds(let span):
+            guard span > 0 else { return nil }
+            return .at(min(time &+ UInt64(span), Self.timeMax))
+        case .until(let instant): return instant > 0 && UInt64(instant) > time ? .at(UInt64(instant)) : nil
+        }
+    }
+
+    /// The same as a time since 1970, for a command that runs at `time`.
+    func anchored(at time: UInt64) -> TimeToLive {
+        guard case .milliseconds(let span) = self else { return self }
+        let (sum, overflows) = Int64(clamping: time).addingReportingOverflow(span)
+        return .until(overflows ? .max : sum)
+    }
+
+    /// SQLite's integers have a sign.
+    private static let timeMax = UInt64(Int64.max)
+}
+
+/// Under which condition `EXPIRE` and its relatives change a key's expiry. A key that does not expire counts as one that expires in an
+/// infinite time.
+package enum ExpiryCondition: UInt8, Hashable, Sendable {
+    case always
+    /// Redis `NX`.
+    case ifNone
+    /// Redis `XX`.
+    case ifAny
+    /// Redis `GT`.
+    case ifLater
+    /// Redis `LT`.
+    case ifEarlier
+    /// `XX` and `LT`.
+    case ifAnyAndEarlier
+
+    func holds(current: UInt64?, new: Expiry?) -> Bool {
+        // A time that has passed is earlier than any other.
+        let next: UInt64 = if case .at(let instant)? = new { instant } else { 0 }
+        switch self {
+        case .always: return true
+        case .ifNone: return current == nil
+        case .ifAny: return current != nil
+        case .ifLater: return current.map { next > $0 } ?? false
+        case .ifEarlier: return current.map { next < $0 } ?? true
+        case .ifAnyAndEarlier: return current.map { next < $0 } ?? false
+        }
+    }
+}
+
+extension Int64 {
+    /// Rounds milliseconds as Redis does for `TTL`. A negative number says why there is no time, and stays as it is.
+    var inSeconds: Int64 { self < 0 ? self : self / 1000 + (self % 1000 >= 500 ? 1 : 0) }
+}

@@ -1,0 +1,118 @@
+import RDB
+import Rows
+
+/// A whole collection as numbers and strings, which is how the log and outcomes hold it.
+///
+///     hash        numbers: nothing, or the expiry time of each field (0: never). strings: fields and values, alternating
+///     sorted set  numbers: the bits of each score. strings: members
+///     set, list   strings: members or elements
+///     stream      the properties of `WholeStream`, in their order. A list begins with its count, and an unknown number is -1.
+struct FlatCollection: Equatable {
+    var kind: Collection.Kind = .list
+    var numbers: [Int64] = []
+    var strings: [Bytes] = []
+}
+
+extension FlatCollection {
+    var parts: [Outcome] { [.integers(numbers), .values(strings)] }
+
+    init?(_ kind: Collection.Kind, parts: ArraySlice<Outcome>) {
+        guard parts.count == 2, case .integers(let numbers)? = parts.first, case .values(let strings)? = parts.last else { return nil }
+        self.init(kind: kind, numbers: numbers.map { $0 ?? 0 }, strings: strings.map { $0 ?? [] })
+    }
+
+    init(_ fields: [RDBValue.Field]) {
+        let times = fields.contains { $0.expiresAt != nil } ? fields.map { $0.expiresAt ?? 0 } : []
+        self.init(kind: .hash, numbers: times, strings: fields.flatMap { [$0.name, $0.value] })
+    }
+
+    init(_ members: [RDBValue.Member]) { self.init(kind: .sortedSet, numbers: members.map(\.score.operand), strings: members.map(\.name)) }
+
+    init(_ stream: WholeStream) {
+        self.init(kind: .stream)
+        append(stream.last)
+        append(stream.removed)
+        append(stream.addedCount, UInt64(stream.entries.count))
+        for entry in stream.entries {
+            append(entry.id, UInt64(entry.fields.count))
+            strings += entry.fields
+        }
+        append(UInt64(stream.groups.count))
+        for group in stream.groups {
+            strings.append(group.name)
+            append(group.last, group.readCount, group.lag, UInt64(group.consumers.count))
+            for consumer in group.consumers {
+                strings.append(consumer.name)
+                append(consumer.seenAt, consumer.activeAt, consumer.pendingCount, UInt64(consumer.pending.count))
+                for delivery in consumer.pending { append(delivery.id, delivery.time, delivery.count) }
+            }
+        }
+    }
+
+    private mutating func append(_ id: StreamID, _ counts: UInt64?...) {
+        numbers += [Int64(bitPattern: id.milliseconds), Int64(bitPattern: id.sequence)]
+        for count in counts { append(count) }
+    }
+
+    private mutating func append(_ counts: UInt64?...) { numbers += counts.map { $0.map(Int64.init(clamping:)) ?? -1 } }
+
+    /// Nil if numbers or strings are missing. They may come from another node.
+    var value: RDBValue? {
+        switch kind {
+        case .set: return .set(strings)
+        case .list: return .list(strings)
+        case .sortedSet:
+            guard numbers.count == strings.count else { return nil }
+            return .sortedSet(zip(strings, numbers).map { RDBValue.Member(name: $0, score: Score(operand: $1)) })
+        case .hash:
+            guard strings.count.isMultiple(of: 2), numbers.isEmpty || numbers.count == strings.count / 2 else { return nil }
+            return .hash(
+                (0..<strings.count / 2).map {
+                    RDBValue.Field(name: strings[2 * $0], value: strings[2 * $0 + 1], expiresAt: numbers.isEmpty ? nil : numbers[$0])
+                })
+        case .stream:
+            var reader = FlatStreamReader(numbers: numbers[...], strings: strings[...])
+            return try? .stream(reader.stream())
+        }
+    }
+}
+
+private struct FlatStreamReader {
+    var numbers: ArraySlice<Int64>
+    var strings: ArraySlice<Bytes>
+
+    mutating func stream() throws -> WholeStream {
+        try WholeStream(
+            last: id(), removed: id(), addedCount: count(),
+            entries: list { try WholeStream.Entry(id: $0.id(), fields: $0.list { try $0.string() }) }, groups: list { try $0.group() })
+    }
+
+    private mutating func group() throws -> WholeStream.Group {
+        try WholeStream.Group(
+            name: string(), last: id(), readCount: UInt64(exactly: number()), lag: UInt64(exactly: number()),
+            consumers: list { try $0.consumer() })
+    }
+
+    private mutating func consumer() throws -> WholeStream.Consumer {
+        try WholeStream.Consumer(
+            name: string(), seenAt: count(), activeAt: count(), pendingCount: count(),
+            pending: list { try WholeStream.Delivery(id: $0.id(), time: $0.count(), count: $0.count()) })
+    }
+
+    private mutating func number() throws -> Int64 { try Self.next(&numbers) }
+    private mutating func string() throws -> Bytes { try Self.next(&strings) }
+    private mutating func count() throws -> UInt64 { UInt64(clamping: try number()) }
+    private mutating func id() throws -> StreamID { try StreamID(UInt64(bitPattern: number()), UInt64(bitPattern: number())) }
+
+    /// Each item takes at least one number or string, so that a wrong count fails soon.
+    private mutating func list<Item>(_ item: (inout Self) throws -> Item) throws -> [Item] {
+        var items: [Item] = []
+        for _ in 0..<(try count()) { items.append(try item(&self)) }
+        return items
+    }
+
+    private static func next<Item>(_ items: inout ArraySlice<Item>) throws -> Item {
+        guard let item = items.popFirst() else { throw CodingError.malformed("a stream") }
+        return item
+    }
+}

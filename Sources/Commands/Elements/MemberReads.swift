@@ -1,0 +1,179 @@
+import RESP
+import Rows
+
+/// Returns the number of elements, as clients count them.
+struct Count: ReadOperation {
+    var key: Key = []
+    var kind: Collection.Kind = .hash
+
+    static let commands: [DataCommand] = [
+        command("hlen", .hash, .hash, since: "2.0.0", "Returns the number of fields."),
+        command("scard", .set, .set, since: "1.0.0", "Returns the number of members."),
+        command("zcard", .sortedSet, .sortedSet, since: "1.2.0", "Returns the number of members."),
+        command("llen", .list, .list, since: "1.0.0", "Returns the length of a list."),
+        command("xlen", .stream, .stream, since: "5.0.0", "Returns the number of entries."),
+    ]
+
+    private static func command(
+        _ name: String, _ kind: Collection.Kind, _ group: CommandDescription.Group, since: String, _ summary: String
+    ) -> DataCommand {
+        DataCommand(name, arity: 2, .fastRead, keys: .inspects, group, since: since, summary) {
+            .read(Count(key: try $0.key(1), kind: kind), .integer)
+        }
+    }
+
+    var code: OperationCode { .collection(1) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.choice(&kind)
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        guard let collection = try rows.collection(of: key, kind) else { return .integer(0) }
+        return .integer(Int64(clamping: collection.count) - Int64(try rows.dueFields(of: collection).count))
+    }
+}
+
+/// Returns a page of the members of a hash, a set or a sorted set.
+struct MemberScan: ReadOperation {
+    var key: Key = []
+    var kind: Collection.Kind = .hash
+    /// The lowest hash of the page.
+    var cursor: UInt64 = 0
+    var count: Int64 = 10
+    var omitsValues: Bool = false
+    var pattern: Bytes?
+
+    static let commands: [DataCommand] = [
+        command("hscan", .hash, .hash, "Iterates over the fields and values of a hash."),
+        command("sscan", .set, .set, "Iterates over the members of a set."),
+        command("zscan", .sortedSet, .sortedSet, "Iterates over the members and their scores."),
+    ]
+
+    /// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES | NOSCORES]`
+    private static func command(_ name: String, _ kind: Collection.Kind, _ group: CommandDescription.Group, _ summary: String)
+        -> DataCommand
+    {
+        DataCommand(name, arity: -3, [.readonly], keys: .reads, group, tips: [.anyOutput], since: "2.8.0", summary) {
+            var (scan, options) = (MemberScan(kind: kind, cursor: try $0.cursor(2)), $0.options(from: 3))
+            while let word = options.word() {
+                switch word {
+                case "NOVALUES" where kind == .hash, "NOSCORES" where kind == .sortedSet: scan.omitsValues = true
+                case "MATCH": scan.pattern = try options.bytes()
+                case "COUNT": scan.count = try options.integer(from: 1, else: RequestError.syntax.text)
+                default: throw RequestError.syntax
+                }
+            }
+            scan.key = try $0.key(1)
+            return .read(scan, .page)
+        }
+    }
+
+    var code: OperationCode { .collection(2) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.kindWithMembers(&kind)
+        coder.number(&cursor)
+        coder.number(&count)
+        coder.flag(&omitsValues)
+        coder.trailingString(&pattern)
+    }
+
+    /// A page ends after all members with the same hash, since the next page begins with the following hash.
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        guard let collection = try rows.collection(of: key, kind) else { return .page(next: 0, keys: []) }
+        let limit = min(max(Int(clamping: count), 1), scanCountMax)
+        let (glob, due) = (pattern.map { Glob($0) }, try rows.dueFields(of: collection))
+        var answer: [Bytes] = []
+        var (seen, last, isAtEnd) = (0, UInt64(0), true)
+        try rows.forEachElement(in: ElementRange(from: MemberSubkey.from(cursor), to: MemberSubkey.all.upper), of: collection) { element in
+            let hash = MemberSubkey.hash(at: element.subkey)
+            if seen >= limit, hash != last {
+                isAtEnd = false
+                return false
+            }
+            (seen, last) = (seen + 1, hash)
+            let member = MemberSubkey.member(element.subkey)
+            guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return true }
+            answer.append(member)
+            if !omitsValues, kind != .set { answer.append(element.shownValue(in: kind)) }
+            return true
+        }
+        return .page(next: isAtEnd ? 0 : last &+ 1, keys: answer)
+    }
+}
+
+/// Returns random members of a hash, a set or a sorted set.
+struct RandomMembers: ReadOperation {
+    var key: Key = []
+    var kind: Collection.Kind = .hash
+    var seed: UInt64 = 0
+    /// A negative count allows the same member several times.
+    var count: Int64 = 1
+    var withValues: Bool = false
+    /// The request has no count, and the outcome is one value.
+    var isSingle: Bool = false
+
+    static let commands: [DataCommand] = [
+        command("hrandfield", .hash, .hash, since: "6.2.0", "Returns random fields."),
+        command("srandmember", .set, .set, since: "1.0.0", "Returns random members."),
+        command("zrandmember", .sortedSet, .sortedSet, since: "6.2.0", "Returns random members."),
+    ]
+
+    /// `HRANDFIELD key [count [WITHVALUES | WITHSCORES]]`
+    private static func command(
+        _ name: String, _ kind: Collection.Kind, _ group: CommandDescription.Group, since: String, _ summary: String
+    ) -> DataCommand {
+        DataCommand(name, arity: -2, [.readonly], keys: .reads, group, tips: [.anyOutput], since: since, complexity: "O(N)", summary) {
+            let key = try $0.key(1)
+            if $0.count == 2 { return .read(RandomMembers(key: key, kind: kind, seed: $0.parser.random(), isSingle: true), .value) }
+            let (count, withValues) = (try $0.integer(2), $0.count > 3)
+            guard count.magnitude <= Int64.max / 2 else { throw RequestError("ERR value is out of range") }
+            guard !withValues || $0.count == 4 && kind != .set && $0.isWord(3, kind == .hash ? "WITHVALUES" : "WITHSCORES") else {
+                throw RequestError.syntax
+            }
+            let form: ReplyForm = !withValues ? .values : kind == .sortedSet ? .scored : .values { .pairs($0.map(Reply.string)) }
+            return .read(RandomMembers(key: key, kind: kind, seed: $0.parser.random(), count: count, withValues: withValues), form)
+        }
+    }
+
+    var code: OperationCode { .collection(3) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.kindWithMembers(&kind)
+        coder.number(&seed)
+        coder.number(&count)
+        coder.flag(&withValues)
+        coder.flag(&isSingle)
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        guard let collection = try rows.collection(of: key, kind) else { return isSingle ? .value(nil) : .values([]) }
+        var draw = MemberDraw(collection, without: try rows.dueFields(of: collection), seed: seed)
+        if isSingle { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
+        let wanted = Int(clamping: count.magnitude)
+        guard let drawn = count < 0 ? try draw.repeatedly(wanted, from: rows) : try draw.distinct(wanted, from: rows) else {
+            return .failed(.answersTooLarge)
+        }
+        var answer = BoundedAnswer()
+        for element in drawn where !answer.isTooLong {
+            answer.append(MemberSubkey.member(element.subkey))
+            if withValues { answer.append(element.shownValue(in: kind)) }
+        }
+        return answer.outcome
+    }
+}
+
+extension OperandCoder {
+    fileprivate mutating func kindWithMembers(_ kind: inout Collection.Kind) {
+        choice(&kind)
+        require(kind.hasMembers, "a kind with members")
+    }
+}
+
+extension Element {
+    fileprivate func shownValue(in kind: Collection.Kind) -> Bytes { kind == .sortedSet ? Score(bytes: value).text : value }
+}

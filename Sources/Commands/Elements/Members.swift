@@ -1,0 +1,60 @@
+import Hashing
+import RESP
+import Rows
+
+/// The subkeys of the fields of a hash, and of the members of a set or a sorted set. They are ordered by their hashes, so a scan's cursor is a
+/// number, and a random member is found without counting.
+enum MemberSubkey {
+    static let all: ElementRange = ElementRange(under: [1])
+    private static let nameOffset: Int = 9
+
+    static func of(_ member: Bytes) -> Bytes { from(Checksum.of(member)) + member }
+    static func from(_ hash: UInt64) -> Bytes { [1] + Bytes(ordered: hash) }
+    static func member(_ subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(nameOffset)) }
+    static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
+}
+
+/// How sets and sorted sets are combined. The numbers are part of the log's format.
+enum SetOperation: Int64, Hashable, Sendable {
+    case union = 0
+    case intersection = 1
+    case difference = 2
+
+    /// As in `SINTER` and `ZINTERSTORE`.
+    var word: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
+}
+
+extension ReadableRows {
+    /// Nil for each name that is not a member.
+    func memberValues(_ members: [Bytes], of key: Key, _ kind: Collection.Kind) throws -> [Bytes?] {
+        guard let collection = try collection(of: key, kind) else { return members.map { _ in nil } }
+        let due = try dueFields(of: collection)
+        var reads = SharedReads<Bytes, Bytes>()
+        return try members.map { member in
+            let subkey = MemberSubkey.of(member)
+            return due.contains(subkey) ? nil : try reads.value(of: subkey, byteCount: \.count) { try element(subkey, of: collection) }
+        }
+    }
+
+    /// The element of a member, also of a field that is due.
+    func member(_ name: Bytes, of collection: Collection) throws -> Element? { try wholeElement(MemberSubkey.of(name), of: collection) }
+
+    /// Up to `limit` elements, which is at least 1. Unlike `elements`, it reads them in pages.
+    func allElements(in range: ElementRange, of collection: Collection, limit: Int = .max) throws -> [Element] {
+        var all: [Element] = []
+        try forEachElement(in: range, of: collection) {
+            all.append($0)
+            return all.count < limit
+        }
+        return all
+    }
+}
+
+extension CommandRequest {
+    /// `[LIMIT limit]` at the end of `SINTERCARD` and `ZINTERCARD`. 0 is no limit.
+    func cardinalityLimit(at index: Int) throws(RequestError) -> Int64 {
+        guard index < count else { return 0 }
+        guard index + 2 == count, isWord(index, "LIMIT") else { throw .syntax }
+        return try integer(index + 1, from: 0, else: "ERR LIMIT can't be negative")
+    }
+}

@@ -1,0 +1,119 @@
+import Rows
+
+/// A collection while a command changes it. Its elements change at once, and its key's row follows with `finish`.
+struct OpenCollection {
+    let key: [UInt8]
+    var header: Collection
+    /// A lower bound for the entries of a sorted set. Without it, each removal would scan past all earlier removals of its command again.
+    var lowestEntry: [UInt8] = []
+    /// The key has no row yet.
+    private let isNew: Bool
+    private var isChanged = false
+
+    /// Nil if the key does not exist. Throws `WrongKind` if it has another kind of value.
+    init?(existing key: [UInt8], _ kind: Collection.Kind, in rows: some ReadableRows) throws {
+        guard let header = try rows.collection(of: key, kind) else { return nil }
+        self.key = key
+        self.header = header
+        isNew = false
+    }
+
+    /// The collection is made where the key does not exist.
+    init(_ key: [UInt8], _ kind: Collection.Kind, in rows: some ReadableRows) throws {
+        self.key = key
+        let existing = try rows.collection(of: key, kind)
+        header = existing ?? Collection(kind: kind, id: rows.nextCollection)
+        isNew = existing == nil
+    }
+
+    /// Replaces the value that the key has.
+    init(replacing key: [UInt8], _ kind: Collection.Kind, in rows: inout some Rows) throws {
+        _ = try rows.remove(key)
+        self.key = key
+        header = Collection(kind: kind, id: rows.nextCollection)
+        isNew = true
+    }
+
+    /// `old` is what stands there now; nil if nothing does.
+    mutating func put(_ value: [UInt8], at subkey: [UInt8], insteadOf old: [UInt8]?, in rows: inout some Rows) throws {
+        header.hash = header.hash &- (old.map { Element.checksum(subkey, $0) } ?? 0) &+ Element.checksum(subkey, value)
+        isChanged = true
+        try rows.putElement(value, at: subkey, of: header.id)
+    }
+
+    mutating func remove(_ element: Element, from rows: inout some Rows) throws {
+        header.hash &-= Element.checksum(element.subkey, element.value)
+        isChanged = true
+        try rows.removeElement(at: element.subkey, of: header.id)
+    }
+
+    /// The key's row is written although no element has changed.
+    mutating func touch() { isChanged = true }
+
+    /// Writes the key's row. A collection without elements goes, unless it is a stream.
+    func finish(in rows: inout some Rows, expiry: Expiry = .unchanged, slot: UInt64) throws {
+        guard isChanged else { return }
+        if header.count == 0, header.kind != .stream {
+            if !isNew { _ = try rows.remove(key) }
+        } else {
+            try rows.put(key, header, expiry: expiry, slot: slot)
+        }
+    }
+}
+
+extension ReadableRows {
+    /// Nil if the key does not exist. Throws `WrongKind` if it has another kind of value.
+    func collection(of key: [UInt8], _ kind: Collection.Kind) throws -> Collection? {
+        guard let found = try collection(of: key) else { return nil }
+        guard found.kind == kind else { throw WrongKind() }
+        return found
+    }
+
+    func element(_ subkey: [UInt8], of collection: Collection) throws -> [UInt8]? { try element(at: subkey, of: collection.id) }
+
+    /// The value together with its subkey, as a removal needs it.
+    func wholeElement(_ subkey: [UInt8], of collection: Collection) throws -> Element? {
+        try element(subkey, of: collection).map { Element(subkey: subkey, value: $0) }
+    }
+
+    func elements(in range: ElementRange, of collection: Collection, limit: Int) throws -> [Element] {
+        try elements(in: range, of: collection.id, limit: limit)
+    }
+
+    /// Calls `body` for each element, until it returns false. The caller expects to read at least `expected` elements.
+    func forEachElement(
+        in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstLimit, _ body: (Element) throws -> Bool
+    ) throws {
+        var pages = ElementPages(range, of: collection, expected: expected)
+        while case let page = try pages.next(from: self), !page.isEmpty {
+            for element in page { if try !body(element) { return } }
+        }
+    }
+}
+
+/// Reads the elements of a range a bounded number at a time, and more with each page. Those that were read may be changed meanwhile.
+struct ElementPages {
+    private let collection: UInt64
+    private var rest: ElementRange
+    private var limit: Int
+    private var isAtEnd = false
+
+    static let firstLimit = 32
+    private static let limitMax = 1024
+
+    init(_ range: ElementRange, of collection: Collection, expected: Int = firstLimit) {
+        limit = min(max(expected, 1), Self.limitMax)
+        self.collection = collection.id
+        rest = range
+    }
+
+    /// Empty at the end.
+    mutating func next(from rows: some ReadableRows) throws -> [Element] {
+        guard !isAtEnd, !rest.isEmpty else { return [] }
+        let page = try rows.elements(in: rest, of: collection, limit: limit)
+        isAtEnd = page.count < limit
+        if let last = page.last { rest = rest.following(last.subkey) }
+        limit = min(2 * limit, Self.limitMax)
+        return page
+    }
+}

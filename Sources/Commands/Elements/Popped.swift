@@ -1,0 +1,35 @@
+import RESP
+import Rows
+
+/// What a pop has taken, and from which of its keys.
+struct Popped {
+    /// The outcome if none of the keys exists.
+    static let nothing: Outcome = .items([])
+
+    let keyIndex: Int
+    let values: [Bytes?]
+
+    var outcome: Outcome { .items([.integer(Int64(keyIndex)), .values(values)]) }
+}
+
+extension Popped {
+    /// Nil if the outcome is not that of a pop from one of these keys.
+    init?(_ outcome: Outcome, from keys: [Key]) {
+        guard case .items(let parts) = outcome, parts.count == 2, case .integer(let index) = parts[0], case .values(let values) = parts[1],
+            keys.indices.contains(Int(clamping: index))
+        else { return nil }
+        self.init(keyIndex: Int(index), values: values)
+    }
+}
+
+extension ReplyForm {
+    /// `make` gets the key as the client names it, and what was taken.
+    static func popped(
+        from keys: [Key], else nothing: Reply = .nullArray, _ make: @escaping @Sendable (Bytes, [Bytes?]) -> Reply?
+    ) -> ReplyForm {
+        ReplyForm { outcome in
+            if outcome == Popped.nothing { return nothing }
+            return Popped(outcome, from: keys).flatMap { make(Database.name(of: keys[$0.keyIndex]), $0.values) }
+        }
+    }
+}

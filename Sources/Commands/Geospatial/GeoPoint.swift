@@ -1,0 +1,176 @@
+import Glibc
+import RESP
+import Rows
+
+/// A point on earth, in degrees. Sorted sets keep it as the number of a cell, some 0.6 m wide, like Redis.
+struct GeoPoint: Hashable {
+    static let latitudeMax: Double = 85.05112878
+    static let longitudeMax: Double = 180.0
+    private static let earthRadius: Double = 6_372_797.560856
+
+    var longitude: Double
+    var latitude: Double
+
+    init(longitude: Double, latitude: Double) { (self.longitude, self.latitude) = (longitude, latitude) }
+
+    /// `longitude latitude`, from `index` on.
+    init(_ request: CommandRequest, at index: Int) throws(RequestError) {
+        self.init(longitude: try request.score(index).number, latitude: try request.score(index + 1).number)
+        guard isValid else {
+            throw RequestError("ERR invalid longitude,latitude pair \(longitude.text(decimals: 6)),\(latitude.text(decimals: 6))")
+        }
+    }
+
+    var isValid: Bool { abs(longitude) <= Self.longitudeMax && abs(latitude) <= Self.latitudeMax }
+
+    var reply: Reply { .array([.decimal(longitude.shortText), .decimal(latitude.shortText)]) }
+
+    /// The middle of the cell that a member's score names.
+    init(_ score: Score) {
+        let cell = GeoCell(score: score.number)
+        func middle(_ index: UInt32, _ bound: Double) -> Double {
+            let ends = [Double(index), Double(index) + 1].map { -bound + $0 / Double(cell.sideCount) * (2 * bound) }
+            return (ends[0] + ends[1]) / 2
+        }
+        longitude = middle(cell.column, Self.longitudeMax)
+        latitude = middle(cell.row, Self.latitudeMax)
+    }
+
+    /// In metres, as on a sphere.
+    func distance(to other: GeoPoint) -> Double {
+        let acrossHalf = sin(Self.radians(other.longitude - longitude) / 2)
+        guard acrossHalf != 0 else { return Self.distance(latitude, other.latitude) }
+        let upHalf = sin(Self.radians(other.latitude - latitude) / 2)
+        let share = upHalf * upHalf + cos(Self.radians(latitude)) * cos(Self.radians(other.latitude)) * acrossHalf * acrossHalf
+        // Rounding may make it a little more than the whole way round.
+        return 2 * Self.earthRadius * asin(min(1, share.squareRoot()))
+    }
+
+    /// Along a meridian.
+    static func distance(_ latitude: Double, _ other: Double) -> Double { earthRadius * abs(radians(other) - radians(latitude)) }
+
+    /// How many degrees of latitude that is.
+    static func degrees(_ distance: Double) -> Double { distance / earthRadius * 180 / .pi }
+
+    /// The largest difference of longitudes between points that are so far apart, where neither lies farther from the equator than this parallel.
+    static func degrees(_ distance: Double, alongParallel latitude: Double) -> Double {
+        let half = distance / earthRadius / 2
+        guard latitude < 90, half < .pi / 2, sin(half) < cos(radians(latitude)) else { return 2 * longitudeMax }
+        return 2 * asin(sin(half) / cos(radians(latitude))) * 180 / .pi
+    }
+
+    private static func radians(_ degrees: Double) -> Double { degrees * (.pi / 180) }
+
+    /// The geohash that other programs use: 11 letters, for latitudes from pole to pole.
+    var geohash: Bytes {
+        let letters = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
+        let number = GeoCell(of: self, steps: GeoCell.stepsMax, latitudeMax: 90).number
+        // There are bits for ten letters and a bit. The last one is always 0 in Redis, too.
+        return (0..<10).map { letters[Int(number >> UInt64(47 - 5 * $0) & 31)] } + [letters[0]]
+    }
+}
+
+/// One of the cells into which the map is divided, when it is halved `steps` times in both directions.
+struct GeoCell: Hashable {
+    static let stepsMax: Int = 26
+
+    let steps: Int
+    /// From west to east.
+    let column: UInt32
+    /// From south to north.
+    let row: UInt32
+
+    var sideCount: Int { 1 << steps }
+
+    init(steps: Int, column: UInt32, row: UInt32) { (self.steps, self.column, self.row) = (steps, column, row) }
+
+    init(of point: GeoPoint, steps: Int = stepsMax, latitudeMax: Double = GeoPoint.latitudeMax) {
+        self.steps = steps
+        func index(_ value: Double, _ bound: Double) -> UInt32 {
+            let count = Double(1 << steps)
+            return UInt32(min(max((value + bound) / (2 * bound) * count, 0), count - 1))
+        }
+        column = index(point.longitude, GeoPoint.longitudeMax)
+        row = index(point.latitude, latitudeMax)
+    }
+
+    /// From the score of a member. Any number names a cell.
+    init(score: Double) {
+        let number = score >= 0 && score < 0x1p52 ? UInt64(score) : 0
+        self.init(steps: Self.stepsMax, column: Self.everySecondBit(number >> 1), row: Self.everySecondBit(number))
+    }
+
+    /// Column and row, with their bits interleaved. Cells in one larger cell have neighbouring numbers.
+    var number: UInt64 { Self.spread(column) << 1 | Self.spread(row) }
+
+    /// The numbers of the smallest cells in this one.
+    var scores: Range<UInt64> {
+        let shift = UInt64(2 * (Self.stepsMax - steps))
+        return number << shift..<(number + 1) << shift
+    }
+
+    /// The cell and those around it: first the cell itself, then north, south, east, west, and the corners. Where the map is small, fewer.
+    var surroundings: [GeoCell] {
+        var cells: [GeoCell] = []
+        for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {
+            let row = Int(row) + north
+            guard 0..<sideCount ~= row else { continue }
+            // East of the easternmost cells are the westernmost.
+            let column = (Int(column) + east + sideCount) % sideCount
+            let cell = GeoCell(steps: steps, column: UInt32(column), row: UInt32(row))
+            if !cells.contains(cell) { cells.append(cell) }
+        }
+        return cells
+    }
+
+    private static func spread(_ value: UInt32) -> UInt64 {
+        (0..<32).reduce(0) { $0 | UInt64(value >> UInt32($1) & 1) << UInt64(2 * $1) }
+    }
+
+    private static func everySecondBit(_ value: UInt64) -> UInt32 {
+        (0..<32).reduce(0) { $0 | UInt32(truncatingIfNeeded: value >> UInt64(2 * $1) & 1) << UInt32($1) }
+    }
+}
+
+/// The numbers are part of the byte form of a search.
+enum GeoUnit: Int64, Sendable {
+    case metres, kilometres, feet, miles
+
+    init(_ request: CommandRequest, at index: Int) throws(RequestError) {
+        switch request.word(index) {
+        case "M": self = .metres
+        case "KM": self = .kilometres
+        case "FT": self = .feet
+        case "MI": self = .miles
+        default: throw RequestError("ERR unsupported unit provided. please use M, KM, FT, MI")
+        }
+    }
+
+    var metres: Double {
+        switch self {
+        case .metres: 1
+        case .kilometres: 1000
+        case .feet: 0.3048
+        case .miles: 1609.34
+        }
+    }
+
+    /// With four decimals.
+    func text(_ distance: Double) -> String { (distance / metres).text(decimals: 4) }
+}
+
+extension Double {
+    /// The number with `decimals` decimal places, as C prints it.
+    package func text(decimals: Int32) -> String {
+        var buffer = [CChar](repeating: 0, count: 400)
+        _ = withVaList([decimals, self]) { vsnprintf(&buffer, buffer.count, "%.*f", $0) }
+        return String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+
+    /// All digits up to 17 decimals, without zeros at the end.
+    fileprivate var shortText: String {
+        let text = text(decimals: 17)
+        let end = text.lastIndex { $0 != "0" } ?? text.startIndex
+        return String(text[end] == "." ? text[..<end] : text[...end])
+    }
+}

@@ -1,0 +1,118 @@
+import Rows
+
+/// Which members of a sorted set a search finds, and in which order.
+struct GeoQuery: Equatable, Sendable {
+    enum Center: Equatable {
+        case point(GeoPoint)
+        case member(Bytes)
+    }
+
+    /// In metres.
+    enum Area: Equatable {
+        case circle(radius: Double)
+        case box(width: Double, height: Double)
+    }
+
+    /// The numbers are part of the byte form.
+    enum Order: Int64 {
+        case unsorted, nearestFirst, farthestFirst
+    }
+
+    struct Match {
+        let member: Bytes
+        let score: Score
+        /// In metres.
+        let distance: Double
+    }
+
+    var key: Key = []
+    var center: Center = .member([])
+    var area: Area = .circle(radius: 0)
+    var order: Order = .unsorted
+    var countMax: Int = .max
+    /// The search stops at `countMax` matches, even if there are nearer ones.
+    var takesAny: Bool = false
+
+    /// The numbers that its center and its area do not use are 0. A member follows as a string.
+    mutating func operands(_ coder: inout OperandCoder) {
+        var (member, longitude, latitude) = (Bytes?.none, Score(0), Score(0))
+        switch center {
+        case .point(let point): (longitude, latitude) = (Score(point.longitude), Score(point.latitude))
+        case .member(let name): member = name
+        }
+        var (isBox, across, up) =
+            switch area {
+            case .circle(let radius): (false, Score(radius), Score(0))
+            case .box(let width, let height): (true, Score(width), Score(height))
+            }
+        coder.key(&key, .read)
+        coder.score(&longitude)
+        coder.score(&latitude)
+        coder.flag(&isBox)
+        coder.score(&across)
+        coder.score(&up)
+        coder.choice(&order)
+        coder.number(&countMax)
+        coder.flag(&takesAny)
+        coder.trailingString(&member)
+        let point = GeoPoint(longitude: longitude.number, latitude: latitude.number)
+        coder.require(point.isValid && across.number >= 0 && up.number >= 0 && countMax > 0, "a geospatial search")
+        center = member.map(Center.member) ?? .point(point)
+        area = isBox ? .box(width: across.number, height: up.number) : .circle(radius: across.number)
+    }
+
+    func matches(in rows: some ReadableRows) throws -> Result<[Match], CommandFailure> {
+        guard let set = try rows.collection(of: key, .sortedSet) else { return .success([]) }
+        let origin: GeoPoint? =
+            switch center {
+            case .point(let point): point
+            case .member(let member): try rows.score(of: member, in: set).map(GeoPoint.init)
+            }
+        guard let origin else { return .failure(.noCenterMember) }
+        var matches: [Match] = []
+        search: for scores in area.cells(around: origin).map(\.scores) {
+            let (lower, upper) = (Score(Double(scores.lowerBound)), Score(Double(scores.upperBound)))
+            let range = SortedSetRange(bounds: .scores(.init(kind: .inclusive, value: lower), .init(kind: .exclusive, value: upper)))
+            guard let candidates = try rows.scoredMembers(in: range, of: set) else { return .failure(.answersTooLarge) }
+            for candidate in candidates {
+                guard let distance = area.distance(origin, GeoPoint(candidate.score)) else { continue }
+                matches.append(Match(member: candidate.member, score: candidate.score, distance: distance))
+                if takesAny, matches.count == countMax { break search }
+            }
+        }
+        if order != .unsorted { matches.sort { order == .nearestFirst ? $0.distance < $1.distance : $0.distance > $1.distance } }
+        return .success(Array(matches.prefix(countMax)))
+    }
+}
+
+extension GeoQuery.Area {
+    /// Nil for a point outside.
+    func distance(_ center: GeoPoint, _ point: GeoPoint) -> Double? {
+        switch self {
+        case .circle(let radius):
+            let distance = center.distance(to: point)
+            return distance <= radius ? distance : nil
+        case .box(let width, let height):
+            guard GeoPoint.distance(center.latitude, point.latitude) <= height / 2 else { return nil }
+            let across = GeoPoint(longitude: center.longitude, latitude: point.latitude).distance(to: point)
+            return across <= width / 2 ? center.distance(to: point) : nil
+        }
+    }
+
+    /// Cells that cover the area.
+    func cells(around center: GeoPoint) -> [GeoCell] {
+        let (across, up) =
+            switch self {
+            case .circle(let radius): (radius, radius)
+            case .box(let width, let height): (width / 2, height / 2)
+            }
+        let height = GeoPoint.degrees(up)
+        let width = GeoPoint.degrees(across, alongParallel: abs(center.latitude) + height)
+        // A cell and its neighbours cover whatever is no farther away than a cell is wide and high.
+        var steps = GeoCell.stepsMax
+        while steps > 0, 2 * GeoPoint.longitudeMax / Double(1 << steps) < width || 2 * GeoPoint.latitudeMax / Double(1 << steps) < height {
+            steps -= 1
+        }
+        return GeoCell(of: center, steps: steps).surroundings
+    }
+}

@@ -1,0 +1,235 @@
+import RESP
+import Rows
+
+// What Redis answers for a field instead of a time or a success.
+private let noSuchField: Int64 = -2
+private let noTimeToLive: Int64 = -1
+
+/// Sets the TTL of fields. Returns for each 0 if the condition does not hold, 1 if the TTL is set, and 2 if it has run out, so that the field
+/// is removed.
+struct HashExpire: WriteOperation {
+    var key: Key = []
+    var timeToLive: TimeToLive = .milliseconds(0)
+    var condition: ExpiryCondition = .always
+    var fields: [Bytes] = []
+
+    static let commands: [DataCommand] = [
+        command("hexpire", .seconds, "Sets after how many seconds fields expire."),
+        command("hpexpire", .milliseconds, "Sets after how many milliseconds fields expire."),
+        command("hexpireat", .instantInSeconds, "Sets at which second fields expire."),
+        command("hpexpireat", .instantInMilliseconds, "Sets at which millisecond fields expire."),
+    ]
+
+    /// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field …`
+    private static func command(_ name: String, _ unit: TimeUnit, _ summary: String) -> DataCommand {
+        DataCommand(name, arity: -6, .fastWrite, keys: .updates, .hash, since: "7.4.0", complexity: "O(N)", summary) { request in
+            let timeToLive = try request.timeToLive(2, unit)
+            guard try request.integer(2) >= 0 else { throw RequestError("ERR invalid expire time, must be >= 0") }
+            var options = request.options(from: 3)
+            let condition: ExpiryCondition? = options.take(["NX": .ifNone, "XX": .ifAny, "GT": .ifLater, "LT": .ifEarlier])
+            let (key, fields) = try request.keyAndFields(at: options.index)
+            return .write(HashExpire(key: key, timeToLive: timeToLive, condition: condition ?? .always, fields: fields), .integers)
+        }
+    }
+
+    var code: OperationCode { .collection(19) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.timeToLive(&timeToLive)
+        coder.require(timeToLive != .unlimited && timeToLive != .unchanged, "the TTL of fields")
+        coder.choice(&condition)
+        coder.strings(&fields)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var hash = try rows.openExistingHash(key) else { return .integers(fields.map { _ in noSuchField }) }
+        let expiry = timeToLive.expiry(at: rows.time)
+        let results: [Int64?] = try fields.map { name in
+            guard let field = try rows.member(name, of: hash.header) else { return noSuchField }
+            guard condition.holds(current: try rows.expiry(ofFieldAt: field.subkey, of: hash.header), new: expiry) else { return 0 }
+            try hash.setTimeToLive(timeToLive, of: field, in: &rows)
+            return expiry == nil ? 2 : 1
+        }
+        try hash.finish(in: &rows, slot: context.slot)
+        return .integers(results)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.hash("hexpire")] }
+}
+
+/// Removes the TTL of fields. Returns 1 for each that had one.
+struct HashPersist: WriteOperation {
+    var key: Key = []
+    var fields: [Bytes] = []
+
+    static let commands: [DataCommand] = .single(
+        "hpersist", arity: -5, .fastRemoval, keys: .updates, .hash, since: "7.4.0", complexity: "O(N)",
+        "Lets fields live as long as their key."
+    ) {
+        let (key, fields) = try $0.keyAndFields(at: 2)
+        return .write(HashPersist(key: key, fields: fields), .integers)
+    }
+
+    var code: OperationCode { .collection(20) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.strings(&fields)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var hash = try rows.openExistingHash(key) else { return .integers(fields.map { _ in noSuchField }) }
+        let results: [Int64?] = try fields.map { name in
+            guard let field = try rows.member(name, of: hash.header) else { return noSuchField }
+            guard try rows.expiry(ofFieldAt: field.subkey, of: hash.header) != nil else { return noTimeToLive }
+            try hash.setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
+            return 1
+        }
+        try hash.finish(in: &rows, slot: context.slot)
+        return .integers(results)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.hash("hpersist")] }
+}
+
+/// Returns the values of fields, and sets their TTL.
+struct HashGetAndExpire: WriteOperation {
+    var key: Key = []
+    var timeToLive: TimeToLive = .unlimited
+    var fields: [Bytes] = []
+
+    /// `HGETEX key [EX seconds | PX milliseconds | EXAT second | PXAT millisecond | PERSIST] FIELDS count field …`
+    static let commands: [DataCommand] = .single(
+        "hgetex", arity: -5, .fastRemoval, keys: .readsAndDeletes, .hash, since: "8.0.0", complexity: "O(N)",
+        "Returns the values of fields after setting when they expire."
+    ) {
+        var options = $0.options(from: 2)
+        let timeToLive = options.take("PERSIST") ? .unlimited : try options.timeToLive()
+        let (key, fields) = try $0.keyAndFields(at: options.index)
+        guard let timeToLive else { return .read(GetMembers(key: key, kind: .hash, members: fields), .values) }
+        return .write(HashGetAndExpire(key: key, timeToLive: timeToLive, fields: fields), .values)
+    }
+
+    var code: OperationCode { .collection(21) }
+    var mayAnswerManyElements: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .readWrite)
+        coder.timeToLive(&timeToLive)
+        coder.strings(&fields)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var hash = try rows.openExistingHash(key) else { return .values(fields.map { _ in nil }) }
+        var reads = SharedReads<Bytes, Bytes>()
+        let values: [Bytes?] = try fields.map { name in
+            guard let field = try rows.member(name, of: hash.header) else { return nil }
+            try hash.setTimeToLive(timeToLive, of: field, in: &rows)
+            return reads.value(of: field.subkey, byteCount: \.count) { field.value }
+        }
+        try hash.finish(in: &rows, slot: context.slot)
+        return .values(values)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.hash("hexpire")] }
+}
+
+/// Sets fields with a TTL. Returns 0 if the condition does not hold, and otherwise 1.
+struct HashSetWithTTL: WriteOperation {
+
+    var key: Key = []
+    var timeToLive: TimeToLive = .unlimited
+    var condition: ExistenceCondition = .always
+    /// The same for the key itself.
+    var keyCondition: ExistenceCondition = .always
+    var fieldsAndValues: [Bytes] = []
+
+    /// `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT second | PXAT millisecond | KEEPTTL] FIELDS count field value …`
+    static let commands: [DataCommand] = .single(
+        "hsetex", arity: -6, .fastWrite, keys: .updates, .hash, since: "8.0.0", complexity: "O(N)", "Sets fields, which expire at a time."
+    ) {
+        var (set, options) = (HashSetWithTTL(), $0.options(from: 2))
+        while options.hasMore, !$0.isWord(options.index, "FIELDS") {
+            if let condition: ExistenceCondition = options.take(["FNX": .ifNoneExists, "FXX": .ifAllExist]) {
+                set.condition = condition
+            } else if !set.keyCondition.take(from: &options) {
+                guard let option = options.take("KEEPTTL") ? .unchanged : try options.timeToLive() else { throw RequestError.syntax }
+                set.timeToLive = option
+            }
+        }
+        (set.key, set.fieldsAndValues) = try $0.keyAndFields(at: options.index, withValues: true)
+        return .write(set, .integer)
+    }
+
+    var code: OperationCode { keyCondition == .always ? .collection(22) : .collection(24, level: 3) }
+    var variants: [HashSetWithTTL] { [HashSetWithTTL(), HashSetWithTTL(keyCondition: .ifNoneExists)] }
+    /// As the ledger's views have called it since release 0.2.0.
+    var name: String { "hash set for time" }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.timeToLive(&timeToLive)
+        coder.choice(&condition)
+        if keyCondition != .always { coder.choice(&keyCondition) }
+        coder.strings(&fieldsAndValues)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        var hash = try rows.openHash(key)
+        let holds =
+            try keyCondition.holds(for: [hash.header]) { $0.count > 0 }
+            && condition.holds(for: fieldsAndValues.inPairs) { try rows.member($0.0, of: hash.header) != nil }
+        for (field, value) in fieldsAndValues.inPairs where holds {
+            let subkey = MemberSubkey.of(field)
+            try hash.putField(value, at: subkey, insteadOf: rows.element(subkey, of: hash.header), in: &rows)
+            try hash.setTimeToLive(timeToLive, of: Element(subkey: subkey, value: value), in: &rows)
+        }
+        try hash.finish(in: &rows, slot: context.slot)
+        return .integer(holds ? 1 : 0)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.hash("hset")] + (timeToLive == .unlimited ? [] : [.hash("hexpire")]) }
+}
+
+/// Returns for each field its TTL or its expiry time, in milliseconds.
+struct HashTimes: ReadOperation {
+    var key: Key = []
+    var isInstant: Bool = false
+    var fields: [Bytes] = []
+
+    static let commands: [DataCommand] = [
+        command("httl", .seconds, "Returns after how many seconds fields expire."),
+        command("hpttl", .milliseconds, "Returns after how many milliseconds fields expire."),
+        command("hexpiretime", .instantInSeconds, "Returns at which second fields expire."),
+        command("hpexpiretime", .instantInMilliseconds, "Returns at which millisecond fields expire."),
+    ]
+
+    private static func command(_ name: String, _ unit: TimeUnit, _ summary: String) -> DataCommand {
+        let form: ReplyForm = unit.isInSeconds ? .integers { .array($0.map { .number($0?.inSeconds) }) } : .integers
+        return DataCommand(name, arity: -5, .fastRead, keys: .reads, .hash, since: "7.4.0", complexity: "O(N)", summary) {
+            let (key, fields) = try $0.keyAndFields(at: 2)
+            return .read(HashTimes(key: key, isInstant: unit.isInstant, fields: fields), form)
+        }
+    }
+
+    var code: OperationCode { .collection(23) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.flag(&isInstant)
+        coder.strings(&fields)
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        guard let hash = try rows.collection(of: key, .hash) else { return .integers(fields.map { _ in noSuchField }) }
+        let (due, now) = (try rows.dueFields(of: hash), max(context.now, rows.time))
+        return .integers(
+            try fields.map { name in
+                let subkey = MemberSubkey.of(name)
+                guard !due.contains(subkey), try rows.element(subkey, of: hash) != nil else { return noSuchField }
+                guard let time = try rows.expiry(ofFieldAt: subkey, of: hash) else { return noTimeToLive }
+                return Int64(clamping: isInstant ? time : time - min(time, now))
+            })
+    }
+}

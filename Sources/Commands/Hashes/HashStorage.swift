@@ -1,0 +1,111 @@
+import RESP
+package import Rows
+
+/// A hash has an element for each field, with its value. A field with a TTL has two more: one holds its expiry time, and one orders the fields
+/// by that time. The earliest time is the first detail of the hash, so that the leader finds due fields like due keys (see `RowContent.row`).
+private enum FieldExpiry {
+    private static let timeTag: UInt8 = 2
+    private static let orderTag: UInt8 = 3
+    static let all: ElementRange = ElementRange(under: [orderTag])
+
+    /// `field` is the subkey of the field itself.
+    static func subkey(of field: Bytes) -> Bytes { [timeTag] + field.dropFirst() }
+    static func order(_ time: UInt64, _ field: Bytes) -> Bytes { [orderTag] + Bytes(ordered: time) + field.dropFirst() }
+    static func field(atOrder subkey: Bytes) -> Bytes { [1] + subkey.dropFirst(9) }
+    static func time(atOrder subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
+    static func through(_ time: UInt64) -> ElementRange { ElementRange(from: all.lower, to: order(time &+ 1, [])) }
+}
+
+extension ReadableRows {
+    /// The subkeys of fields that have expired and are not removed yet.
+    func dueFields(of hash: Collection) throws -> Set<Bytes> {
+        guard hash.kind == .hash, let first = hash.details.first, first <= time else { return [] }
+        return Set(try allElements(in: FieldExpiry.through(time), of: hash).lazy.map { FieldExpiry.field(atOrder: $0.subkey) })
+    }
+
+    /// Nil if the field with this subkey has no TTL.
+    func expiry(ofFieldAt field: Bytes, of hash: Collection) throws -> UInt64? {
+        try element(FieldExpiry.subkey(of: field), of: hash)?.orderedNumber()
+    }
+
+    package func hasFields(of hash: Collection, expiringAfter start: UInt64, through end: UInt64) throws -> Bool {
+        let range = ElementRange(from: FieldExpiry.through(start).upper, to: FieldExpiry.through(end).upper)
+        return try !hash.details.isEmpty && !elements(in: range, of: hash, limit: 1).isEmpty
+    }
+}
+
+extension Rows {
+    /// Requires that the key has a hash, or does not exist.
+    package mutating func removeDueFields(of key: Key, slot: UInt64) throws { try openExistingHash(key)?.finish(in: &self, slot: slot) }
+
+    /// Every change of a hash begins by removing its due fields.
+    mutating func openHash(_ key: Key) throws -> OpenCollection { try removingDueFields(of: OpenCollection(key, .hash, in: self)) }
+
+    mutating func openExistingHash(_ key: Key) throws -> OpenCollection? {
+        try OpenCollection(existing: key, .hash, in: self).map { try removingDueFields(of: $0) }
+    }
+
+    private mutating func removingDueFields(of hash: consuming OpenCollection) throws -> OpenCollection {
+        for field in try dueFields(of: hash.header).sorted(by: { $0.precedes($1) }) {
+            if let due = try wholeElement(field, of: hash.header) { try hash.removeField(due, from: &self) }
+        }
+        return hash
+    }
+}
+
+extension OpenCollection {
+    /// `old` is the value that the field has; nil for a new field. The field keeps its TTL.
+    mutating func putField(_ value: Bytes, at field: Bytes, insteadOf old: Bytes?, in rows: inout some Rows) throws {
+        if old == nil { header.count += 1 }
+        try put(value, at: field, insteadOf: old, in: &rows)
+    }
+
+    /// Nil lets the field live as long as its key.
+    mutating func setExpiry(_ time: UInt64?, ofFieldAt field: Bytes, in rows: inout some Rows) throws {
+        let subkey = FieldExpiry.subkey(of: field)
+        let old = header.details.isEmpty ? nil : try rows.element(subkey, of: header)
+        guard old != nil || time != nil else { return }
+        if let old {
+            try remove(Element(subkey: subkey, value: old), from: &rows)
+            try remove(Element(subkey: FieldExpiry.order(old.orderedNumber(), field), value: []), from: &rows)
+        }
+        if let time {
+            try put(Bytes(ordered: time), at: subkey, insteadOf: nil, in: &rows)
+            try put([], at: FieldExpiry.order(time, field), insteadOf: nil, in: &rows)
+        }
+        header.details = try rows.elements(in: FieldExpiry.all, of: header, limit: 1).map { FieldExpiry.time(atOrder: $0.subkey) }
+    }
+
+    /// Removes the field if its TTL has run out already.
+    mutating func setTimeToLive(_ timeToLive: TimeToLive, of field: Element, in rows: inout some Rows) throws {
+        switch timeToLive.expiry(at: rows.time) {
+        case .at(let time)?: try setExpiry(time, ofFieldAt: field.subkey, in: &rows)
+        case .never?: try setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
+        case .unchanged?: break
+        case nil: try removeField(field, from: &rows)
+        }
+    }
+
+    mutating func removeField(_ field: Element, from rows: inout some Rows) throws {
+        try setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
+        try remove(field, from: &rows)
+        // Release 0.2.0 has logged expiry for half-copied hashes, which have more fields than their rows say. The next copy replaces them.
+        header.count -= min(header.count, 1)
+    }
+}
+
+extension CommandRequest {
+    /// `FIELDS count field …` at the end of a request, and its key. With values, the count is that of the pairs.
+    func keyAndFields(at index: Int, withValues: Bool = false) throws(RequestError) -> (key: Key, fields: [Bytes]) {
+        guard index + 1 < count, isWord(index, "FIELDS") else {
+            throw RequestError("ERR Mandatory argument FIELDS is missing or not at the right position")
+        }
+        guard let fieldCount = arguments.integer(index + 1), 1...Int64(count) ~= fieldCount else {
+            throw RequestError("ERR Number of fields must be a positive integer")
+        }
+        guard Int(fieldCount) * (withValues ? 2 : 1) == count - index - 2 else {
+            throw RequestError("ERR The `numfields` parameter must match the number of arguments")
+        }
+        return (try key(1), try values(from: index + 2))
+    }
+}

@@ -1,0 +1,171 @@
+import Rows
+
+/// Estimates how many different elements it has seen, to within 1 %, in at most 12 KiB. The value of a key has Redis's form, so `DUMP` and `GET` can
+/// carry it there and back.
+struct HyperLogLog: Hashable {
+    private static let indexBits: Int = 14
+    private static let registerCount: Int = 1 << indexBits
+    /// The bits of a hash that a register counts.
+    private static let countedBits: Int = 64 - indexBits
+    private static let headerBytes: Int = 16
+    private static let denseBytes: Int = registerCount * 6 / 8
+    /// A longer sparse form would save little.
+    private static let sparseBytesMax: Int = 3000
+
+    private enum Form: UInt8 {
+        case dense, sparse
+    }
+
+    /// Each holds the longest run of zeros in the hashes that belong to it, plus one.
+    private var registers: Bytes = Bytes(repeating: 0, count: registerCount)
+
+    /// Returns whether that changes the estimate.
+    mutating func add(_ element: UnsafeRawBufferPointer) -> Bool {
+        let hash = Self.hash(element)
+        let index = Int(hash & UInt64(Self.registerCount - 1))
+        // The last bit ends the run of zeros at the latest.
+        let rest = hash >> UInt64(Self.indexBits) | 1 << UInt64(Self.countedBits)
+        let count = UInt8(rest.trailingZeroBitCount + 1)
+        guard count > registers[index] else { return false }
+        registers[index] = count
+        return true
+    }
+
+    mutating func merge(_ other: HyperLogLog) {
+        for index in registers.indices { registers[index] = max(registers[index], other.registers[index]) }
+    }
+
+    /// The estimator of Otmar Ertl ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), as in Redis. It uses
+    /// only arithmetic and square roots, which IEEE 754 defines exactly, so every replica gets the same result.
+    var count: Int64 {
+        var histogram = [Double](repeating: 0, count: 64)
+        for register in registers { histogram[Int(register)] += 1 }
+        let size = Double(Self.registerCount)
+        var sum = size * Self.tau((size - histogram[Self.countedBits + 1]) / size)
+        for value in (1...Self.countedBits).reversed() { sum = (sum + histogram[value]) / 2 }
+        sum += size * Self.sigma(histogram[0] / size)
+        // A client can SET registers that no elements produce, and then the estimate may be infinite.
+        let estimate = (0.721347520444481703680 * size * size / sum).rounded()
+        return estimate < 0x1p63 ? Int64(estimate) : .max
+    }
+
+    private static func tau(_ start: Double) -> Double {
+        guard start != 0, start != 1 else { return 0 }
+        var (x, y, sum, before) = (start, 1.0, 1 - start, Double.nan)
+        while sum != before {
+            x = x.squareRoot()
+            before = sum
+            y /= 2
+            sum -= (1 - x) * (1 - x) * y
+        }
+        return sum / 3
+    }
+
+    private static func sigma(_ start: Double) -> Double {
+        guard start != 1 else { return .infinity }
+        var (x, y, sum, before) = (start, 1.0, start, Double.nan)
+        while sum != before {
+            x *= x
+            before = sum
+            sum += x * y
+            y += y
+        }
+        return sum
+    }
+
+    /// MurmurHash64A, with Redis's seed.
+    private static func hash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
+        let factor: UInt64 = 0xc6a4_a793_5bd1_e995
+        var hash = 0xadc8_3b19 ^ (UInt64(bytes.count) &* factor)
+        let wholeCount = bytes.count / 8 * 8
+        for start in stride(from: 0, to: wholeCount, by: 8) {
+            var word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: start, as: UInt64.self)) &* factor
+            word = (word ^ word >> 47) &* factor
+            hash = (hash ^ word) &* factor
+        }
+        if wholeCount < bytes.count {
+            for (offset, byte) in bytes[wholeCount...].enumerated() { hash ^= UInt64(byte) << UInt64(8 * offset) }
+            hash = hash &* factor
+        }
+        hash = (hash ^ hash >> 47) &* factor
+        return hash ^ hash >> 47
+    }
+}
+
+/// Redis's form: `HYLL`, how the registers are written, three unused bytes, the last estimate, and the registers.
+extension HyperLogLog {
+    private static let name: Bytes = Bytes("HYLL".utf8)
+
+    /// Nil if the bytes have another form.
+    init?(_ bytes: Bytes) {
+        guard bytes.count >= Self.headerBytes, bytes.starts(with: Self.name), let form = Form(rawValue: bytes[4]) else { return nil }
+        let body = bytes[Self.headerBytes...]
+        switch form {
+        case .dense:
+            guard body.count == Self.denseBytes else { return nil }
+            for index in registers.indices {
+                let offset = body.startIndex + index * 6 / 8
+                let next = offset + 1 < body.endIndex ? UInt16(body[offset + 1]) << 8 : 0
+                registers[index] = UInt8((UInt16(body[offset]) | next) >> UInt16(index * 6 % 8) & 63)
+            }
+        case .sparse:
+            var (index, offset) = (0, body.startIndex)
+            while offset < body.endIndex {
+                let code = body[offset]
+                var (value, count) = (UInt8(0), Int(code & 63) + 1)
+                if code & 0xC0 == 0x40 {
+                    offset += 1
+                    guard offset < body.endIndex else { return nil }
+                    count = Int(code & 63) << 8 + Int(body[offset]) + 1
+                } else if code & 0x80 != 0 {
+                    (value, count) = (code >> 2 & 31 + 1, Int(code & 3) + 1)
+                }
+                guard index + count <= registers.count else { return nil }
+                if value > 0 { for register in index..<index + count { registers[register] = value } }
+                index += count
+                offset += 1
+            }
+            guard index == registers.count else { return nil }
+        }
+    }
+
+    var bytes: Bytes {
+        let sparse = sparseBody
+        let form: Form = sparse == nil ? .dense : .sparse
+        // The highest bit of the estimate marks it as stale.
+        return Self.name + [form.rawValue, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80] + (sparse ?? denseBody)
+    }
+
+    private var denseBody: Bytes {
+        var body = Bytes(repeating: 0, count: Self.denseBytes)
+        for (index, register) in registers.enumerated() {
+            let (offset, bits) = (index * 6 / 8, UInt16(register) << UInt16(index * 6 % 8))
+            body[offset] |= UInt8(truncatingIfNeeded: bits)
+            if bits > 255 { body[offset + 1] |= UInt8(bits >> 8) }
+        }
+        return body
+    }
+
+    /// Runs of equal registers; nil if that is too long, or can't say how large they are.
+    private var sparseBody: Bytes? {
+        var body: Bytes = []
+        var index = 0
+        while index < registers.count {
+            let value = registers[index]
+            var end = index + 1
+            while end < registers.count, registers[end] == value, value == 0 || end - index < 4 { end += 1 }
+            let count = end - index
+            if value > 0 {
+                guard value <= 32 else { return nil }
+                body.append(0x80 | (value - 1) << 2 | UInt8(count - 1))
+            } else if count <= 64 {
+                body.append(UInt8(count - 1))
+            } else {
+                body += [0x40 | UInt8((count - 1) >> 8), UInt8((count - 1) & 255)]
+            }
+            guard body.count <= Self.sparseBytesMax else { return nil }
+            index = end
+        }
+        return body
+    }
+}

@@ -1,0 +1,103 @@
+import Rows
+
+/// Returns 1 if it has created the key or changed a register. Otherwise it writes nothing, and returns 0.
+struct HyperLogLogAdd: ComputedWrite {
+    var key: Key = []
+    var valueBytesMax: Int = 0
+    var elements: [Bytes] = []
+
+    static let commands: [DataCommand] = .single(
+        "pfadd", arity: -2, .fastWrite, keys: .inserts, .hyperloglog, since: "2.8.9",
+        "Counts elements, each once. Returns whether the estimate may have changed."
+    ) {
+        let elements = (2..<$0.count).map($0.bytes)
+        return .write(HyperLogLogAdd(key: try $0.key(1), valueBytesMax: $0.parser.valueBytesMax, elements: elements), .integer)
+    }
+
+    var code: OperationCode { .collection(130, level: 3) }
+    var hasProcedureFallback: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.number(&valueBytesMax)
+        coder.strings(&elements)
+    }
+
+    func effects(on rows: some ReadableRows, in context: OperationContext) throws -> (outcome: Outcome, writes: [any WriteOperation]) {
+        let stored = try rows.value(of: key)
+        guard var sketch = stored.map({ HyperLogLog($0) }) ?? HyperLogLog() else { return (.failed(.notAHyperLogLog), []) }
+        var isChanged = stored == nil
+        for element in elements where element.withUnsafeBytes({ sketch.add($0) }) { isChanged = true }
+        return isChanged ? sketch.stored(at: key, bytesMax: valueBytesMax, .integer(1)) : (.integer(0), [])
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.string("set")] }
+}
+
+/// Returns the estimate for the union of its keys.
+struct HyperLogLogCount: ReadOperation {
+    var keys: [Key] = []
+
+    static let commands: [DataCommand] = .single(
+        "pfcount", arity: -2, [.readonly], keys: .all(.readWrite, .access), .hyperloglog, since: "2.8.9", complexity: "O(N)",
+        "Estimates how many different elements one or more keys have counted."
+    ) { .read(HyperLogLogCount(keys: try $0.keys(from: 1)), .integer) }
+
+    var code: OperationCode { .collection(131, level: 3) }
+    var hasProcedureFallback: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        try HyperLogLog(merging: keys, in: rows).map { .integer($0.count) } ?? .failed(.notAHyperLogLog)
+    }
+}
+
+/// Merges the sources into the destination.
+struct HyperLogLogMerge: ComputedWrite {
+    var destination: Key = []
+    var sources: [Key] = []
+    var valueBytesMax: Int = 0
+
+    static let commands: [DataCommand] = .single(
+        "pfmerge", arity: -2, .slowWrite, keys: .one(.readWrite, .access, .insert) + .run(2, -1, [.readOnly, .access]), .hyperloglog,
+        since: "2.8.9", complexity: "O(N)", "Merges what several keys have counted into the first."
+    ) { .write(HyperLogLogMerge(destination: try $0.key(1), sources: try $0.keys(from: 2), valueBytesMax: $0.parser.valueBytesMax), .ok) }
+
+    var code: OperationCode { .collection(132, level: 3) }
+    var hasProcedureFallback: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&destination, .write)
+        coder.keys(&sources, .read)
+        coder.number(&valueBytesMax)
+    }
+
+    func effects(on rows: some ReadableRows, in context: OperationContext) throws -> (outcome: Outcome, writes: [any WriteOperation]) {
+        try HyperLogLog(merging: [destination] + sources, in: rows)?.stored(at: destination, bytesMax: valueBytesMax, .done)
+            ?? (.failed(.notAHyperLogLog), [])
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.string("set")] }
+}
+
+extension HyperLogLog {
+    /// Nil if a key has a string of another form.
+    fileprivate init?(merging keys: [Key], in rows: some ReadableRows) throws {
+        self.init()
+        // A merge visits every register, and a short request can repeat a key many times.
+        var merged: Set<Key> = []
+        for key in keys where merged.insert(key).inserted {
+            guard let bytes = try rows.value(of: key) else { continue }
+            guard let other = HyperLogLog(bytes) else { return nil }
+            merge(other)
+        }
+    }
+
+    /// The key keeps its TTL.
+    fileprivate func stored(at key: Key, bytesMax: Int, _ outcome: Outcome) -> (outcome: Outcome, writes: [any WriteOperation]) {
+        let value = bytes
+        guard value.count <= bytesMax else { return (.failed(.valueTooLarge), []) }
+        return (outcome, [SetString(key: key, value: value, timeToLive: .unchanged)])
+    }
+}

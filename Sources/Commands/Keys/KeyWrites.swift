@@ -1,0 +1,216 @@
+import RESP
+package import Rows
+
+/// Deletes keys. Returns how many existed.
+package struct DeleteKeys: WriteOperation, SplitsByShard {
+    package var keys: [Key]
+
+    package init(keys: [Key] = []) { self.keys = keys }
+
+    package static let commands: [DataCommand] = [
+        command("del", [.write], since: "1.0.0"), command("unlink", .fastRemoval, since: "4.0.0"),
+    ]
+
+    private static func command(_ name: String, _ flags: [CommandDescription.Flag], since: String) -> DataCommand {
+        DataCommand(
+            name, arity: -2, flags, keys: .all(.remove, .delete), .generic, tips: [.askSeveralShards, .sum], since: since,
+            complexity: "O(N)", "Deletes one or more keys; atomic within a shard."
+        ) { .write(DeleteKeys(keys: try $0.keys(from: 1)), .integer) }
+    }
+
+    package static var answersEachKey: Bool { false }
+    package var code: OperationCode { .kind(3, level: 1) }
+    package var onlyRemoves: Bool { true }
+
+    package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .write) }
+
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        .integer(Int64(try keys.count { try rows.remove($0) }))
+    }
+
+    package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
+    package func text(_ quoted: Quoting) -> String { "DEL " + quoted(keys) }
+}
+
+/// Deletes the shard's keys. For one database that costs as much as the shard has keys, unless the other databases have none.
+package struct Flush: WriteOperation {
+    /// Nil for all.
+    package var database: Database?
+
+    package init(database: Database? = nil) { self.database = database }
+
+    package static let commands: [DataCommand] = [
+        command("flushall", isAll: true, "Deletes all keys of all databases; atomic within a shard."),
+        command("flushdb", isAll: false, "Deletes all keys of the database; atomic within a shard."),
+    ]
+
+    /// `FLUSHDB [ASYNC | SYNC]`
+    private static func command(_ name: String, isAll: Bool, _ summary: String) -> DataCommand {
+        DataCommand(
+            name, arity: -1, [.write], .server, categories: [.keyspace, .dangerous], tips: [.askAllShards, .allSucceed], since: "1.0.0",
+            summary
+        ) {
+            guard $0.count == 1 || $0.count == 2 && ($0.isWord(1, "ASYNC") || $0.isWord(1, "SYNC")) else { throw RequestError.syntax }
+            return .write(Flush(database: isAll ? nil : $0.database), .ok)
+        }
+    }
+
+    package var code: OperationCode { .kind(database == nil ? 23 : 29) }
+    package var variants: [Flush] { [Flush(), Flush(database: .first)] }
+    package var onlyRemoves: Bool { true }
+    package var isFlush: Bool { true }
+
+    package mutating func operands(_ coder: inout OperandCoder) {
+        guard var number = database?.number else { return }
+        coder.number(&number)
+        database = Database(Int64(number))
+        coder.require(database != nil, "the number of a database")
+    }
+
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        if let database { try rows.removeAll(in: database) } else { rows.removeAll() }
+        return .done
+    }
+
+    // As in Redis, a flush has no events for its keys.
+    package func events(for key: Key) -> [KeyEvent] { [] }
+    package func events(forRemoved key: Key) -> [KeyEvent] { [] }
+    package func text(_ quoted: Quoting) -> String { database.map { "FLUSHDB (database \($0.number))" } ?? "FLUSHALL" }
+}
+
+/// Copies a key with its TTL.
+package struct CopyKey: WriteOperation {
+    package var key: Key
+    package var destination: Key
+    package var replaces: Bool
+
+    package init(key: Key = [], destination: Key = [], replaces: Bool = false) {
+        (self.key, self.destination, self.replaces) = (key, destination, replaces)
+    }
+
+    package static let commands: [DataCommand] = .single(
+        "copy", arity: -3, .slowWrite, keys: .reads + .run(2, 2, [.overwrite, .update]), .generic, since: "6.2.0", complexity: "O(N)",
+        "Copies the value of a key to another key of the same shard."
+    ) { try parse($0) }
+
+    /// `COPY source destination [DB database] [REPLACE]`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
+        var (replaces, target, options) = (false, request, request.options(from: 3))
+        while let word = options.word() {
+            switch word {
+            case "REPLACE": replaces = true
+            case "DB": target.database = try request.database(at: try options.next())
+            default: throw .syntax
+            }
+        }
+        let (key, destination) = (try request.key(1), try target.key(2))
+        guard key != destination else { throw .sameKey }
+        return .write(CopyKey(key: key, destination: destination, replaces: replaces), .oneOrZero)
+    }
+
+    package var code: OperationCode { .kind(17) }
+
+    package mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.flag(&replaces)
+        coder.key(&destination, .write)
+    }
+
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard let state = try rows.state(of: key), try replaces || rows.state(of: destination) == nil,
+            let content = try rows.content(of: key, state)
+        else { return .set(isApplied: false, previous: nil) }
+        switch content {
+        case .string(let value): try rows.put(destination, value, expiry: state.expiry, slot: context.slot)
+        case .collection(let collection):
+            var copy = try OpenCollection(replacing: destination, collection.kind, in: &rows)
+            var pages = ElementPages(ElementRange(from: [0], to: [255]), of: collection)
+            while case let page = try pages.next(from: rows), !page.isEmpty {
+                for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
+            }
+            (copy.header.count, copy.header.details) = (collection.count, collection.details)
+            copy.touch()
+            try copy.finish(in: &rows, expiry: state.expiry, slot: context.slot)
+        }
+        return .set(isApplied: true, previous: nil)
+    }
+
+    package func events(for key: Key) -> [KeyEvent] { [.generic("copy_to")] }
+    package func text(_ quoted: Quoting) -> String { "COPY \(quoted(key)) \(quoted(destination))\(replaces ? " REPLACE" : "")" }
+}
+
+/// Renames a key, which keeps its TTL. A stored key includes its database, so this also moves keys between databases.
+package struct RenameKey: WriteOperation {
+    package var key: Key
+    package var destination: Key
+    package var replaces: Bool
+
+    package init(key: Key = [], destination: Key = [], replaces: Bool = false) {
+        (self.key, self.destination, self.replaces) = (key, destination, replaces)
+    }
+
+    package static let commands: [DataCommand] = [
+        DataCommand(
+            "rename", arity: 3, [.write], keys: .readsAndDeletes + .run(2, 2, [.overwrite, .update]), .generic, since: "1.0.0",
+            "Renames a key within its shard, and overwrites the destination."
+        ) { .write(RenameKey(key: try $0.key(1), destination: try $0.key(2), replaces: true), .okOrNull) },
+        DataCommand(
+            "renamenx", arity: 3, [.write, .fast], keys: .readsAndDeletes + .run(2, 2, [.overwrite, .insert]), .generic, since: "1.0.0",
+            "Renames a key within its shard, only when the new name doesn't exist."
+        ) { .write(RenameKey(key: try $0.key(1), destination: try $0.key(2)), .oneOrZero) },
+        DataCommand(
+            "move", arity: 3, [.write, .fast], keys: .readsAndDeletes, .generic, since: "1.0.0", "Moves a key to another database."
+        ) {
+            let database = try $0.database(at: 2)
+            guard database != $0.database else { throw RequestError.sameKey }
+            return .write(RenameKey(key: try $0.key(1), destination: database.stored($0.bytes(1))), moved)
+        },
+    ]
+
+    /// `MOVE` answers 0 also if the key does not exist.
+    private static let moved: ReplyForm = ReplyForm { $0 == .failed(.noSuchKey) ? .integer(0) : ReplyForm.oneOrZero.reply(to: $0) }
+
+    package var code: OperationCode { .kind(18) }
+
+    package mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .readWrite)
+        coder.flag(&replaces)
+        coder.key(&destination, .write)
+    }
+
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard let state = try rows.state(of: key), let content = try rows.content(of: key, state) else { return .failed(.noSuchKey) }
+        guard try replaces || rows.state(of: destination) == nil else { return .set(isApplied: false, previous: nil) }
+        guard key != destination else { return .set(isApplied: true, previous: nil) }
+        switch content {
+        case .string(let value):
+            _ = try rows.remove(key)
+            try rows.put(destination, value, expiry: state.expiry, slot: context.slot)
+        case .collection(let collection):
+            // Its elements stay where they are.
+            try rows.release(key)
+            _ = try rows.remove(destination)
+            try rows.put(destination, collection, expiry: state.expiry, slot: context.slot)
+        }
+        return .set(isApplied: true, previous: nil)
+    }
+
+    package func events(for key: Key) -> [KeyEvent] { [.generic("rename_to")] }
+    package func events(forRemoved key: Key) -> [KeyEvent] { [.generic("rename_from")] }
+    package func text(_ quoted: Quoting) -> String { "\(replaces ? "RENAME" : "RENAMENX") \(quoted(key)) \(quoted(destination))" }
+}
+
+extension CommandRequest {
+    fileprivate func database(at index: Int) throws(RequestError) -> Database {
+        guard let database = Database(try integer(index)) else { throw .noDatabase }
+        return database
+    }
+}
+
+extension KeyState {
+    fileprivate var expiry: Expiry { expiresAt.map { .at($0) } ?? .never }
+}
+
+extension RequestError {
+    fileprivate static let sameKey: RequestError = RequestError("ERR source and destination objects are the same")
+}

@@ -1,0 +1,119 @@
+import RESP
+import Rows
+
+/// The numbers are part of the log's format.
+enum ListEnd: Int64, Sendable {
+    case left = 0
+    case right = 1
+
+    /// `LEFT | RIGHT`
+    init(_ request: CommandRequest, _ index: Int) throws(RequestError) {
+        guard request.isWord(index, "LEFT") || request.isWord(index, "RIGHT") else { throw .syntax }
+        self = request.isWord(index, "LEFT") ? .left : .right
+    }
+
+    var pushEvent: KeyEvent { .list(self == .left ? "lpush" : "rpush") }
+    var popEvent: KeyEvent { .list(self == .left ? "lpop" : "rpop") }
+}
+
+/// The positions of a list's elements. Pushes leave a gap of `step` between two, so that `LINSERT` need not move other elements.
+///
+/// The details of a list are the positions of its first and last element, and the number of elements that lie within gaps.
+struct ListPositions {
+    /// The first element of a new list gets this position, so that the list can grow to both sides.
+    private static let middle: UInt64 = 1 << 63
+    static let step: UInt64 = 1 << 16
+    static let all: ElementRange = ElementRange(under: [1])
+
+    static func subkey(_ position: UInt64) -> Bytes { [1] + Bytes(ordered: position) }
+    static func position(of element: Element) -> UInt64 { element.subkey.orderedNumber(at: 1) }
+
+    var first: UInt64
+    var last: UInt64
+    private var inGapsCount: UInt64
+
+    init(_ list: Collection) {
+        let details = list.details.count == 3 ? list.details : [Self.middle, Self.middle, 0]
+        (first, last, inGapsCount) = (details[0], details[1], details[2])
+    }
+
+    var details: [UInt64] { [first, last, inGapsCount] }
+
+    mutating func inserted(_ position: UInt64) { if !position.isMultiple(of: Self.step) { inGapsCount += 1 } }
+    mutating func removed(_ position: UInt64) { if !position.isMultiple(of: Self.step) { inGapsCount -= min(1, inGapsCount) } }
+
+    /// Whether an element's position follows from its index.
+    func areRegular(_ count: UInt64) -> Bool { inGapsCount == 0 && last &- first == (count &- 1) &* Self.step }
+
+    /// All elements, beginning at one end. Popped elements may still be in the file. They lie outside of this range, so that a queue does not
+    /// pass them again for each pop.
+    func range(from end: ListEnd) -> ElementRange {
+        ElementRange(from: Self.subkey(first), to: Self.subkey(last) + [0], isReversed: end == .right)
+    }
+}
+
+extension Collection {
+    /// The indexes from `first` to `last`, where negative ones count from the end. Nil if there are none.
+    func indexes(_ first: Int64, _ last: Int64) -> ClosedRange<Int64>? {
+        let count = Int64(clamping: count)
+        let start = max(first < 0 ? first + count : first, 0)
+        let end = min(last < 0 ? last + count : last, count - 1)
+        return start <= end ? start...end : nil
+    }
+}
+
+extension OpenCollection {
+    mutating func push(_ value: Bytes, at end: ListEnd, in rows: inout some Rows) throws {
+        var positions = ListPositions(header)
+        if header.count > 0 { if end == .right { positions.last &+= ListPositions.step } else { positions.first &-= ListPositions.step } }
+        try put(value, at: ListPositions.subkey(end == .right ? positions.last : positions.first), insteadOf: nil, in: &rows)
+        header.count += 1
+        header.details = positions.details
+    }
+
+    mutating func removeListElements(_ elements: [Element], from rows: inout some Rows) throws {
+        guard !elements.isEmpty else { return }
+        var positions = ListPositions(header)
+        for element in elements {
+            try remove(element, from: &rows)
+            positions.removed(ListPositions.position(of: element))
+        }
+        header.count -= UInt64(elements.count)
+        guard header.count > 0 else { return }
+        positions.first = try rows.listElement(at: .left, of: header).map(ListPositions.position) ?? 0
+        positions.last = try rows.listElement(at: .right, of: header).map(ListPositions.position) ?? 0
+        header.details = positions.details
+    }
+}
+
+extension ReadableRows {
+    /// Calls `body` for each element, beginning at one end, until it returns false.
+    func forEachListElement(from end: ListEnd, of list: Collection, _ body: (Element) throws -> Bool) throws {
+        try forEachElement(in: ListPositions(list).range(from: end), of: list, body)
+    }
+
+    func listElement(at end: ListEnd, of list: Collection) throws -> Element? {
+        try elements(in: ListPositions(list).range(from: end), of: list, limit: 1).first
+    }
+
+    /// Takes one look-up while the positions are regular. Otherwise it counts the elements from the nearer end.
+    func listElement(atIndex index: Int64, of list: Collection) throws -> Element? {
+        let count = Int64(clamping: list.count)
+        let index = index < 0 ? index + count : index
+        guard index >= 0, index < count else { return nil }
+        let positions = ListPositions(list)
+        if positions.areRegular(list.count) {
+            let subkey = ListPositions.subkey(positions.first &+ UInt64(index) &* ListPositions.step)
+            if let found = try wholeElement(subkey, of: list) { return found }
+        }
+        let end: ListEnd = index > count / 2 ? .right : .left
+        var rest = end == .right ? count - 1 - index : index
+        var found: Element?
+        try forEachListElement(from: end, of: list) { element in
+            if rest == 0 { found = element }
+            rest -= 1
+            return found == nil
+        }
+        return found
+    }
+}

@@ -1,0 +1,125 @@
+import Rows
+
+/// Returns the union, intersection or difference of sets, or only its size.
+struct SetCombine: ReadOperation {
+    var keys: [Key] = []
+    var operation: SetOperation = .union
+    /// If present, it counts the members, up to this number. 0 counts all.
+    var countLimit: Int64?
+
+    static let commands: [DataCommand] = [
+        command(.union, "Returns what is in any of the sets."), command(.intersection, "Returns what is in all of the sets."),
+        command(.difference, "Returns what is in the first set and in no other."),
+        DataCommand(
+            "sintercard", arity: -3, [.readonly, .movableKeys], keys: .counted(at: 1, .readOnly, .access), .set, since: "7.0.0",
+            complexity: "O(N*M)", "Returns how many members the sets have in common."
+        ) {
+            let (keys, next) = try $0.countedKeys(at: 1)
+            return .read(SetCombine(keys: keys, operation: .intersection, countLimit: try $0.cardinalityLimit(at: next)), .integer)
+        },
+    ]
+
+    private static func command(_ operation: SetOperation, _ summary: String) -> DataCommand {
+        DataCommand(
+            "s\(operation.word)", arity: -2, [.readonly], keys: .all(.readOnly, .access), .set, tips: [.anyOrder], since: "1.0.0",
+            complexity: operation.complexity, summary
+        ) { .read(SetCombine(keys: try $0.keys(from: 1), operation: operation), .members) }
+    }
+
+    var code: OperationCode { .collection(36) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.keys(&keys, .read)
+        coder.choice(&operation)
+        var onlyCounts: Int64? = countLimit == nil ? nil : 1
+        coder.trailingNumber(&onlyCounts)
+        coder.trailingNumber(&countLimit)
+        coder.require(onlyCounts == (countLimit == nil ? nil : 1), "the limit of a count")
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        if let countLimit {
+            var count: Int64 = 0
+            try operation.forEachMember(of: keys, in: rows) { _ in
+                count += 1
+                return count != countLimit
+            }
+            return .integer(count)
+        }
+        var answer = BoundedAnswer()
+        try operation.forEachMember(of: keys, in: rows) { subkey in
+            answer.append(MemberSubkey.member(subkey))
+            return !answer.isTooLong
+        }
+        return answer.outcome
+    }
+}
+
+/// Stores the union, intersection or difference of sets. Returns its size.
+struct SetCombineInto: WriteOperation {
+    var destination: Key = []
+    var sources: [Key] = []
+    var operation: SetOperation = .union
+
+    static let commands: [DataCommand] = [SetOperation.union, .intersection, .difference].map { operation in
+        DataCommand(
+            "s\(operation.word)store", arity: -3, .slowWrite, keys: .one(.overwrite, .update) + .run(2, -1, [.readOnly, .access]), .set,
+            since: "1.0.0", complexity: operation.complexity, "Stores the \(operation) of sets."
+        ) { .write(SetCombineInto(destination: try $0.key(1), sources: try $0.keys(from: 2), operation: operation), .integer) }
+    }
+
+    var code: OperationCode { .collection(37) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&destination, .write)
+        coder.keys(&sources, .read)
+        coder.choice(&operation)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        var subkeys: [Bytes] = []
+        try operation.forEachMember(of: sources, in: rows) {
+            subkeys.append($0)
+            return true
+        }
+        var set = try OpenCollection(replacing: destination, .set, in: &rows)
+        for subkey in subkeys { try set.put([], at: subkey, insteadOf: nil, in: &rows) }
+        set.header.count = UInt64(subkeys.count)
+        try set.finish(in: &rows, expiry: .never, slot: context.slot)
+        return .integer(Int64(subkeys.count))
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.set("s\(operation.word)store")] }
+}
+
+extension SetOperation {
+    fileprivate var complexity: String { self == .intersection ? "O(N*M)" : "O(N)" }
+
+    /// Calls `body` once with the subkey of each member of the result, until it returns false.
+    fileprivate func forEachMember(of keys: [Key], in rows: some ReadableRows, _ body: (Bytes) -> Bool) throws {
+        let sets = try keys.map { try rows.collection(of: $0, .set) }
+        switch self {
+        case .union:
+            var seen: Set<Bytes> = []
+            var isWanted = true
+            for case let set? in sets where isWanted {
+                try rows.forEachElement(in: MemberSubkey.all, of: set) { element in
+                    if sets.count == 1 || seen.insert(element.subkey).inserted { isWanted = body(element.subkey) }
+                    return isWanted
+                }
+            }
+        case .intersection:
+            let existing = sets.compactMap(\.self).sorted { $0.count < $1.count }
+            guard existing.count == sets.count, let smallest = existing.first else { return }
+            try rows.forEachElement(in: MemberSubkey.all, of: smallest) { element in
+                try existing.dropFirst().contains { try rows.element(element.subkey, of: $0) == nil } || body(element.subkey)
+            }
+        case .difference:
+            guard case let first?? = sets.first else { return }
+            let others = sets.dropFirst().compactMap(\.self)
+            try rows.forEachElement(in: MemberSubkey.all, of: first) { element in
+                try others.contains { try rows.element(element.subkey, of: $0) != nil } || body(element.subkey)
+            }
+        }
+    }
+}

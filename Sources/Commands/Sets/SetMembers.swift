@@ -1,0 +1,143 @@
+import RESP
+import Rows
+
+/// A set has an element without a value for each member.
+extension OpenCollection {
+    /// Does nothing if the set has the member.
+    mutating func addMember(_ member: Bytes, in rows: inout some Rows) throws {
+        let subkey = MemberSubkey.of(member)
+        guard try rows.element(subkey, of: header) == nil else { return }
+        try put([], at: subkey, insteadOf: nil, in: &rows)
+        header.count += 1
+    }
+
+    mutating func removeMember(_ member: Element, from rows: inout some Rows) throws {
+        try remove(member, from: &rows)
+        header.count -= 1
+    }
+}
+
+extension ReplyForm {
+    static let members: ReplyForm = .values { .set($0.map(Reply.string)) }
+}
+
+/// Adds members. Returns how many are new.
+struct SetAdd: WriteOperation {
+    var key: Key = []
+    var members: [Bytes] = []
+
+    static let commands: [DataCommand] = .single(
+        "sadd", arity: -3, .fastWrite, keys: .inserts, .set, since: "1.0.0", complexity: "O(N)",
+        "Adds members to a set, and returns how many are new."
+    ) { .write(SetAdd(key: try $0.key(1), members: try $0.values(from: 2)), .integer) }
+
+    var code: OperationCode { .collection(30) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.strings(&members)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        var set = try OpenCollection(key, .set, in: rows)
+        let count = set.header.count
+        for member in members { try set.addMember(member, in: &rows) }
+        try set.finish(in: &rows, slot: context.slot)
+        return .integer(Int64(set.header.count - count))
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.set("sadd")] }
+}
+
+/// Removes random members, and returns them.
+struct SetPop: WriteOperation {
+    var key: Key = []
+    var seed: UInt64 = 0
+    var count: Int64 = 1
+    /// The request has no count, and the outcome is one value.
+    var isSingle: Bool = false
+
+    /// `SPOP key [count]`
+    static let commands: [DataCommand] = .single(
+        "spop", arity: -2, .fastRemoval, keys: .readsAndDeletes, .set, tips: [.anyOutput], since: "1.0.0", complexity: "O(N)",
+        "Returns random members after removing them."
+    ) {
+        guard $0.count <= 3 else { throw RequestError.syntax }
+        let (key, count, isSingle) = (try $0.key(1), try $0.optionalPopCount() ?? 1, $0.count == 2)
+        return .write(SetPop(key: key, seed: $0.parser.random(), count: count, isSingle: isSingle), isSingle ? .value : .members)
+    }
+
+    var code: OperationCode { .collection(32) }
+    var onlyRemoves: Bool { true }
+    var mayAnswerManyElements: Bool { count > 1 }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .readWrite)
+        coder.number(&seed)
+        coder.number(&count)
+        coder.flag(&isSingle)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var set = try OpenCollection(existing: key, .set, in: rows) else { return isSingle ? .value(nil) : .values([]) }
+        var draw = MemberDraw(set.header, seed: seed)
+        let drawn = isSingle ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows)
+        guard let drawn else { return .failed(.answersTooLarge) }
+        for member in drawn { try set.removeMember(member, from: &rows) }
+        try set.finish(in: &rows, slot: context.slot)
+        let members = drawn.map { MemberSubkey.member($0.subkey) }
+        return isSingle ? .value(members.first) : .values(members)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.set("spop")] }
+}
+
+/// Moves a member to another set. Returns 1 if the source has it.
+struct SetMove: WriteOperation {
+    var source: Key = []
+    var destination: Key = []
+    var member: Bytes = []
+
+    static let commands: [DataCommand] = .single(
+        "smove", arity: 4, .fastRemoval, keys: .moves, .set, since: "1.0.0", "Moves a member to another set of the shard."
+    ) { .write(SetMove(source: try $0.key(1), destination: try $0.key(2), member: try $0.value(3)), .integer) }
+
+    var code: OperationCode { .collection(33) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&source, .readWrite)
+        coder.key(&destination, .write)
+        coder.string(&member)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var set = try OpenCollection(existing: source, .set, in: rows) else { return .integer(0) }
+        // The destination's kind counts even if there is nothing to move.
+        _ = try rows.collection(of: destination, .set)
+        guard let element = try rows.member(member, of: set.header) else { return .integer(0) }
+        guard destination != source else { return .integer(1) }
+        try set.removeMember(element, from: &rows)
+        try set.finish(in: &rows, slot: context.slot)
+        _ = try SetAdd(key: destination, members: [member]).apply(to: &rows, in: context)
+        return .integer(1)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.set(key == source ? "srem" : "sadd")] }
+}
+
+/// Returns all members.
+struct SetAll: ReadOperation {
+    var key: Key = []
+
+    static let commands: [DataCommand] = .single(
+        "smembers", arity: 2, [.readonly], keys: .reads, .set, tips: [.anyOrder], since: "1.0.0", complexity: "O(N)", "Returns all members."
+    ) { .read(SetAll(key: try $0.key(1)), .members) }
+
+    var code: OperationCode { .collection(35) }
+
+    mutating func operands(_ coder: inout OperandCoder) { coder.key(&key, .read) }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        try SetCombine(keys: [key], operation: .union).answer(from: rows, in: context)
+    }
+}

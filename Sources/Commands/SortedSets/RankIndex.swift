@@ -1,0 +1,171 @@
+import Hashing
+import Rows
+
+/// Orders the members of a sorted set by score, and finds their ranks.
+///
+/// A member's *entry* is its score and its name, in bytes that sort as Redis sorts members. About every 64th member, chosen by its hash, is also a
+/// boundary of level 1, every 64th of those one of level 2, and so on. The element of a boundary counts the members from it to the next one of its
+/// level; another element counts those before the first. So a rank is the sum of a few counts, and a change corrects one count on each level. This
+/// is a skip list (Pugh, 1990) whose towers are chosen by hashes, so that every replica has the same.
+enum RankIndex {
+    private static let entryTag: UInt8 = 2
+    private static let boundaryTag: UInt8 = 3
+    private static let bitsPerLevel = 6
+    private static let levelMax = 8
+
+    static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order) + member }
+    static func member(_ entry: some Sequence<UInt8>) -> Bytes { Bytes(entry.dropFirst(8)) }
+    static func score(_ entry: Bytes) -> Score { Score(order: entry.orderedNumber()) }
+
+    /// The elements of the members, in their order.
+    static func subkeys(from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
+        ElementRange(from: [entryTag] + lower, to: upper.map { [entryTag] + $0 } ?? [entryTag + 1], isReversed: isReversed)
+    }
+
+    static func entry(at subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst()) }
+
+    private static func level(of entry: Bytes) -> Int {
+        min(Checksum.of(member(entry)).trailingZeroBitCount / bitsPerLevel, levelMax)
+    }
+
+    private static func height(_ collection: Collection) -> Int { collection.details.first.map { Int(clamping: $0) } ?? 0 }
+
+    private static func boundary(_ level: Int, _ entry: Bytes) -> Bytes { [boundaryTag, UInt8(level)] + entry }
+
+    private static func boundaries(_ level: Int, from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
+        let end = upper.map { boundary(level, $0) } ?? [boundaryTag, UInt8(level) + 1]
+        return ElementRange(from: boundary(level, lower), to: end, isReversed: isReversed)
+    }
+
+    // MARK: Changes
+
+    /// The header must not count the new member yet.
+    static func insert(_ score: Score, _ member: Bytes, into open: inout OpenCollection, _ rows: inout some Rows) throws {
+        let entry = entry(score, member)
+        let (level, height) = (level(of: entry), height(open.header))
+        let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
+        open.lowestEntry = entry.precedes(first) ? entry : first
+        let rank = level > 0 ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
+        for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
+            if boundaryLevel > height {
+                // Nothing above this level is counted yet.
+                try open.put(Bytes(ordered: rank), at: boundary(boundaryLevel, []), insteadOf: nil, in: &rows)
+                let rest = open.header.count - rank + 1
+                try open.put(Bytes(ordered: rest), at: boundary(boundaryLevel, entry), insteadOf: nil, in: &rows)
+                continue
+            }
+            guard let before = try boundaryBefore(entry, boundaryLevel, first, open.header, rows) else { continue }
+            let count = before.value.orderedNumber()
+            if boundaryLevel <= level {
+                let start = Bytes(before.subkey.dropFirst(2))
+                let own = try self.count(from: start, to: entry, below: boundaryLevel, first, in: open.header, rows)
+                try open.put(Bytes(ordered: own), at: before.subkey, insteadOf: before.value, in: &rows)
+                try open.put(Bytes(ordered: count &- own &+ 1), at: boundary(boundaryLevel, entry), insteadOf: nil, in: &rows)
+            } else {
+                try open.put(Bytes(ordered: count &+ 1), at: before.subkey, insteadOf: before.value, in: &rows)
+            }
+        }
+        if level > height { open.header.details = [UInt64(level)] }
+        try open.put(score.text, at: [entryTag] + entry, insteadOf: nil, in: &rows)
+    }
+
+    static func remove(_ score: Score, _ member: Bytes, from open: inout OpenCollection, _ rows: inout some Rows) throws {
+        let entry = entry(score, member)
+        let level = level(of: entry)
+        let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
+        open.lowestEntry = first
+        for boundaryLevel in stride(from: 1, through: height(open.header), by: 1) {
+            guard let before = try boundaryBefore(entry, boundaryLevel, first, open.header, rows) else { continue }
+            var count = before.value.orderedNumber() &- 1
+            if boundaryLevel <= level, let own = try rows.element(boundary(boundaryLevel, entry), of: open.header) {
+                count = count &+ own.orderedNumber()
+                try open.remove(Element(subkey: boundary(boundaryLevel, entry), value: own), from: &rows)
+            }
+            try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
+        }
+        try open.remove(Element(subkey: [entryTag] + entry, value: score.text), from: &rows)
+    }
+
+    /// Only the beginning of a level precedes it, so a search from here skips the rows that were removed from the front of a queue.
+    /// Empty if the set has no boundaries.
+    private static func firstEntry(of collection: Collection, from lowest: Bytes = [], _ rows: some ReadableRows) throws -> Bytes {
+        guard height(collection) > 0 else { return [] }
+        return try rows.elements(in: subkeys(from: lowest, to: nil), of: collection, limit: 1).first.map { entry(at: $0.subkey) } ?? []
+    }
+
+    private static func boundaryBefore(
+        _ entry: Bytes, _ level: Int, _ first: Bytes, _ collection: Collection, _ rows: some ReadableRows
+    ) throws -> Element? {
+        let others = boundaries(level, from: first, to: entry, isReversed: true)
+        return try rows.elements(in: others, of: collection, limit: 1).first ?? rows.wholeElement(boundary(level, []), of: collection)
+    }
+
+    // MARK: Look-ups
+
+    /// The number of members before this entry, which need not exist.
+    static func rank(of entry: Bytes, in collection: Collection, _ rows: some ReadableRows) throws -> UInt64 {
+        try count(from: [], to: entry, below: height(collection) + 1, firstEntry(of: collection, rows), in: collection, rows)
+    }
+
+    /// Calls `body` for each boundary with the members from it to the next one, until it returns false. `start` is a boundary, or the beginning.
+    private static func forEachBoundary(
+        _ level: Int, from start: Bytes, to end: Bytes?, _ first: Bytes, in collection: Collection, _ rows: some ReadableRows,
+        _ body: (Element) throws -> Bool
+    ) throws {
+        if start.isEmpty {
+            guard let beginning = try rows.wholeElement(boundary(level, []), of: collection), try body(beginning) else { return }
+        }
+        try rows.forEachElement(in: boundaries(level, from: start.isEmpty ? first : start, to: end), of: collection, body)
+    }
+
+    /// `start` is a boundary of each level below, or the beginning.
+    private static func count(
+        from start: Bytes, to end: Bytes, below level: Int, _ first: Bytes, in collection: Collection, _ rows: some ReadableRows
+    ) throws -> UInt64 {
+        var (start, count) = (start, UInt64(0))
+        for level in stride(from: level - 1, to: 0, by: -1) {
+            var last: Element?
+            try forEachBoundary(level, from: start, to: end, first, in: collection, rows) { boundary in
+                count += last?.value.orderedNumber() ?? 0
+                last = boundary
+                return true
+            }
+            if let last { start = entry(atBoundary: last.subkey) }
+        }
+        try rows.forEachElement(in: subkeys(from: start, to: end), of: collection) { _ in
+            count += 1
+            return true
+        }
+        return count
+    }
+
+    private static func entry(atBoundary subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(2)) }
+
+    /// The entry of the member with this rank; nil if there are not so many.
+    static func entry(at rank: UInt64, in collection: Collection, _ rows: some ReadableRows) throws -> Bytes? {
+        guard rank < collection.count else { return nil }
+        var (start, rest) = (Bytes(), rank)
+        let first = try firstEntry(of: collection, rows)
+        for level in stride(from: height(collection), to: 0, by: -1) {
+            var last: Element?
+            try forEachBoundary(level, from: start, to: nil, first, in: collection, rows) { boundary in
+                last = boundary
+                let count = boundary.value.orderedNumber()
+                guard rest >= count else { return false }
+                rest -= count
+                return true
+            }
+            if let last { start = entry(atBoundary: last.subkey) }
+        }
+        var found: Bytes?
+        try rows.forEachElement(in: subkeys(from: start, to: nil), of: collection, expected: Int(clamping: rest) + 1) { element in
+            guard rest == 0 else {
+                rest -= 1
+                return true
+            }
+            found = entry(at: element.subkey)
+            return false
+        }
+        return found
+    }
+}

@@ -1,0 +1,50 @@
+import RESP
+import Rows
+
+extension Score {
+    /// Nil for NaN and for text that is not a number.
+    init?(text: String) {
+        // Swift parses what C does, except for a plus sign before an infinity.
+        guard let number = Double(text) ?? (text.hasPrefix("+") ? Double(text.dropFirst()) : nil), !number.isNaN else { return nil }
+        self.init(number)
+    }
+
+    /// From a value of an outcome.
+    init?(answered text: Bytes?) { self.init(text: String(decoding: text ?? [], as: UTF8.self)) }
+}
+
+extension CommandRequest {
+    func score(_ index: Int, else error: String = CommandFailure.notADecimal.errorText) throws(RequestError) -> Score {
+        guard let score = Score(text: arguments.text(index)) else { throw RequestError(error) }
+        return score
+    }
+}
+
+extension OperandCoder {
+    mutating func score(_ score: inout Score) {
+        var bits = score.operand
+        number(&bits)
+        score = Score(operand: bits)
+    }
+}
+
+extension Reply {
+    static func score(_ text: Bytes?) -> Reply { text.map { .decimal(String(decoding: $0, as: UTF8.self)) } ?? .null }
+
+    /// `values` has members and scores, alternating.
+    static func membersAndScores(_ values: [Bytes?]) -> [Reply] {
+        values.indices.dropLast(values.count % 2).map { $0.isMultiple(of: 2) ? .string(values[$0]) : .score(values[$0]) }
+    }
+}
+
+extension [Bytes?] {
+    /// Splits members and scores that alternate.
+    var pairs: [(member: Bytes?, score: Bytes?)] { stride(from: 0, to: count - 1, by: 2).map { (self[$0], self[$0 + 1]) } }
+}
+
+/// The outcome of the last two has members and scores, alternating.
+extension ReplyForm {
+    static let score: ReplyForm = .value { .score($0) }
+    static let scored: ReplyForm = .values { .pairs(Reply.membersAndScores($0)) }
+    static let withoutScores: ReplyForm = .values { .strings($0.pairs.map(\.member)) }
+}

@@ -1,0 +1,196 @@
+import RESP
+import Rows
+
+/// The union, intersection or difference of sorted sets and sets.
+struct SortedSetCombination: Equatable, Sendable {
+    /// How the scores of one member are combined. The numbers are part of the log's format.
+    enum Aggregate: Int64 {
+        case sum = 0
+        case minimum = 1
+        case maximum = 2
+
+        fileprivate static let words: KeyValuePairs<StaticString, Aggregate> = ["SUM": .sum, "MIN": .minimum, "MAX": .maximum]
+
+        fileprivate func combine(_ one: Double, _ other: Double) -> Double {
+            switch self {
+            case .sum: (one + other).isNaN ? 0 : one + other
+            case .minimum: min(one, other)
+            case .maximum: max(one, other)
+            }
+        }
+    }
+
+    var keys: [Key] = []
+    var operation: SetOperation = .union
+    var aggregate: Aggregate = .sum
+    /// These two concern only `ZINTERCARD`, but the byte form always has them. A limit of 0 is none.
+    var countsOnly: Bool = false
+    var countLimit: Int64 = 0
+    /// One for each key, or none.
+    var weights: [Score] = []
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.keys(&keys, .read)
+        coder.choice(&operation)
+        coder.choice(&aggregate)
+        coder.flag(&countsOnly)
+        coder.number(&countLimit)
+        coder.each(&weights, Score(1)) { $0.score(&$1) }
+        coder.require(weights.isEmpty || weights.count == keys.count, "the weights")
+    }
+
+    func scores(in rows: some ReadableRows) throws -> [Bytes: Double] {
+        let sources = try keys.map { key -> Collection? in
+            guard let source = try rows.collection(of: key) else { return nil }
+            guard source.kind == .sortedSet || source.kind == .set else { throw WrongKind() }
+            return source
+        }
+        func weighted(_ value: Bytes, _ index: Int) -> Double {
+            // A member of a set has the score 1.
+            let score = (sources[index]?.kind == .set ? 1 : Score(bytes: value).number) * (weights.isEmpty ? 1 : weights[index].number)
+            return score.isNaN ? 0 : score
+        }
+        var scores: [Bytes: Double] = [:]
+        switch operation {
+        case .union:
+            for case (let index, let source?) in sources.enumerated() {
+                try rows.forEachElement(in: MemberSubkey.all, of: source) { element in
+                    let (member, score) = (MemberSubkey.member(element.subkey), weighted(element.value, index))
+                    scores[member] = scores[member].map { aggregate.combine($0, score) } ?? score
+                    return true
+                }
+            }
+        case .intersection:
+            let existing = sources.compactMap(\.self)
+            guard existing.count == sources.count, let smallest = existing.min(by: { $0.count < $1.count }) else { break }
+            try rows.forEachElement(in: MemberSubkey.all, of: smallest) { element in
+                var score: Double?
+                for (index, source) in existing.enumerated() {
+                    guard let value = try rows.element(element.subkey, of: source) else { return true }
+                    let own = weighted(value, index)
+                    score = score.map { aggregate.combine($0, own) } ?? own
+                }
+                scores[MemberSubkey.member(element.subkey)] = score
+                return true
+            }
+        case .difference:
+            guard let first = sources.first, let first else { break }
+            try rows.forEachElement(in: MemberSubkey.all, of: first) { element in
+                for case let source? in sources.dropFirst() where try rows.element(element.subkey, of: source) != nil { return true }
+                scores[MemberSubkey.member(element.subkey)] = weighted(element.value, 0)
+                return true
+            }
+        }
+        return scores
+    }
+}
+
+/// Returns members and scores, alternating, or only the number of members.
+struct SortedSetCombine: ReadOperation {
+    var combination: SortedSetCombination = SortedSetCombination()
+
+    static let commands: [DataCommand] = [
+        command(.union, complexity: "O(N*log(N))", "Returns what is in any of the sorted sets."),
+        command(.intersection, complexity: "O(N*K)", "Returns what is in all of the sorted sets."),
+        command(.difference, complexity: "O(N*K)", "Returns what is in the first sorted set and in no other."),
+        DataCommand(
+            "zintercard", arity: -3, [.readonly, .movableKeys], keys: .counted(at: 1, .readOnly, .access), .sortedSet, since: "7.0.0",
+            complexity: "O(N*K)", "Returns how many members the sorted sets have in common."
+        ) {
+            guard $0.arguments.integer(1) != 0 else { throw $0.withoutInputKeys }
+            let (keys, next) = try $0.countedKeys(at: 1)
+            let common = SortedSetCombination(
+                keys: keys, operation: .intersection, countsOnly: true, countLimit: try $0.cardinalityLimit(at: next))
+            return .read(SortedSetCombine(combination: common), .integer)
+        },
+    ]
+
+    private static func command(_ operation: SetOperation, complexity: String, _ summary: String) -> DataCommand {
+        DataCommand(
+            "z\(operation.word)", arity: -3, [.readonly, .movableKeys], keys: .counted(at: 1, .readOnly, .access), .sortedSet,
+            since: "6.2.0", complexity: complexity, summary
+        ) {
+            let (combination, withScores) = try $0.combination(operation, stores: false)
+            return .read(SortedSetCombine(combination: combination), withScores ? .scored : .withoutScores)
+        }
+    }
+
+    var code: OperationCode { .collection(59) }
+
+    mutating func operands(_ coder: inout OperandCoder) { combination.operands(&coder) }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        let scores = try combination.scores(in: rows)
+        if combination.countsOnly { return .integer(min(Int64(scores.count), combination.countLimit > 0 ? combination.countLimit : .max)) }
+        var answer = BoundedAnswer()
+        for entry in scores.map({ RankIndex.entry(Score($0.value), $0.key) }).sorted(by: { $0.precedes($1) }) where !answer.isTooLong {
+            answer.append(RankIndex.member(entry))
+            answer.append(RankIndex.score(entry).text)
+        }
+        return answer.outcome
+    }
+}
+
+/// Returns how many members it has stored.
+struct SortedSetStoreCombined: WriteOperation {
+    var destination: Key = []
+    var combination: SortedSetCombination = SortedSetCombination()
+
+    static let commands: [DataCommand] = [
+        command(.union, since: "2.0.0", complexity: "O(N*log(N))", "Stores the union of sorted sets."),
+        command(.intersection, since: "2.0.0", complexity: "O(N*K)", "Stores the intersection of sorted sets."),
+        command(.difference, since: "6.2.0", complexity: "O(N*K)", "Stores the difference of sorted sets."),
+    ]
+
+    private static func command(_ operation: SetOperation, since: String, complexity: String, _ summary: String) -> DataCommand {
+        DataCommand(
+            "z\(operation.word)store", arity: -4, .slowWrite + [.movableKeys],
+            keys: .one(.overwrite, .update) + .counted(at: 2, .readOnly, .access), .sortedSet, since: since, complexity: complexity, summary
+        ) {
+            let combination = try $0.combination(operation, stores: true).combination
+            return .write(SortedSetStoreCombined(destination: try $0.key(1), combination: combination), .integer)
+        }
+    }
+
+    var code: OperationCode { .collection(60) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&destination, .write)
+        combination.operands(&coder)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        // A dictionary's order differs between replicas.
+        let scores = try combination.scores(in: rows).sorted { $0.key.precedes($1.key) }
+        return try rows.storeSortedSet(
+            scores.map { ScoredMember(member: $0.key, score: Score($0.value)) }, at: destination, slot: context.slot)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.sortedSet("z\(combination.operation.word)store")] }
+}
+
+extension CommandRequest {
+    fileprivate var withoutInputKeys: RequestError { RequestError("ERR at least 1 input key is needed for '\(name)' command") }
+
+    /// `[destination] numkeys key … [WEIGHTS weight …] [AGGREGATE <SUM | MIN | MAX>] [WITHSCORES]`
+    fileprivate func combination(_ operation: SetOperation, stores: Bool) throws -> (combination: SortedSetCombination, withScores: Bool) {
+        let index = stores ? 2 : 1
+        guard try integer(index) > 0 else { throw withoutInputKeys }
+        guard try integer(index) < count - index else { throw RequestError.syntax }
+        let (keys, next) = try countedKeys(at: index)
+        var (combination, withScores) = (SortedSetCombination(keys: keys, operation: operation), false)
+        var options = options(from: next)
+        while let word = options.word() {
+            switch word {
+            case "WITHSCORES" where !stores: withScores = true
+            case "WEIGHTS" where operation != .difference && options.remainingCount >= keys.count:
+                combination.weights = try keys.map { _ in try score(options.next(), else: "ERR weight value is not a float") }
+            case "AGGREGATE" where operation != .difference:
+                guard let aggregate = options.take(SortedSetCombination.Aggregate.words) else { throw RequestError.syntax }
+                combination.aggregate = aggregate
+            default: throw RequestError.syntax
+            }
+        }
+        return (combination, withScores)
+    }
+}

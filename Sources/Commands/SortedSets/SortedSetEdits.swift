@@ -1,0 +1,248 @@
+import RESP
+package import Rows
+
+/// Adds members, or changes their scores. Returns how many are new, unless the options say otherwise.
+package struct SortedSetAdd: WriteOperation {
+    /// The numbers are part of the log's format.
+    struct Options: OptionSet, Sendable {
+        let rawValue: Int64
+
+        init(rawValue: Int64) { self.rawValue = rawValue }
+
+        static let onlyNew: Options = Options(rawValue: 1)
+        static let onlyExisting: Options = Options(rawValue: 2)
+        static let onlyGreater: Options = Options(rawValue: 4)
+        static let onlyLess: Options = Options(rawValue: 8)
+        static let countsChanged: Options = Options(rawValue: 16)
+        /// Adds to the score, and returns the sum.
+        static let increments: Options = Options(rawValue: 32)
+
+        /// Takes these words for as long as one of them comes next.
+        init(taking words: KeyValuePairs<StaticString, Options>, from arguments: inout CommandOptions) {
+            self = []
+            while let option = arguments.take(words) { insert(option) }
+        }
+    }
+
+    var key: Key = []
+    var options: Options = []
+    var members: [ScoredMember] = []
+
+    package static let commands: [DataCommand] =
+        geospatialCommands + [
+            DataCommand(
+                "zadd", arity: -4, .fastWrite, keys: .updates, .sortedSet, since: "1.2.0", complexity: "O(log(N))",
+                "Adds members with scores, or changes the scores of members.", parse: parse),
+            DataCommand(
+                "zincrby", arity: 4, .fastWrite, keys: .readsAndUpdates, .sortedSet, since: "1.2.0", complexity: "O(log(N))",
+                "Adds to the score of a member."
+            ) {
+                let (score, key) = (try $0.score(2), try $0.key(1))
+                return .write(
+                    SortedSetAdd(key: key, options: .increments, members: [ScoredMember(member: try $0.value(3), score: score)]), .score)
+            },
+        ]
+
+    /// `ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member …`
+    private static func parse(_ request: CommandRequest) throws -> ParsedCommand {
+        var arguments = request.options(from: 2)
+        let options = Options(
+            taking: ["NX": .onlyNew, "XX": .onlyExisting, "GT": .onlyGreater, "LT": .onlyLess, "CH": .countsChanged, "INCR": .increments],
+            from: &arguments)
+        let rest = arguments.remainingCount
+        guard rest > 0, rest.isMultiple(of: 2) else { throw RequestError.syntax }
+        if options.isSuperset(of: [.onlyNew, .onlyExisting]) {
+            throw RequestError("ERR XX and NX options at the same time are not compatible")
+        }
+        if options.intersection([.onlyNew, .onlyGreater, .onlyLess]).rawValue.nonzeroBitCount > 1 {
+            throw RequestError("ERR GT, LT, and/or NX options at the same time are not compatible")
+        }
+        if options.contains(.increments), rest > 2 { throw RequestError("ERR INCR option supports a single increment-element pair") }
+        let members = try stride(from: arguments.index, to: request.count, by: 2).map {
+            let score = try request.score($0)
+            return ScoredMember(member: try request.value($0 + 1), score: score)
+        }
+        return .write(
+            SortedSetAdd(key: try request.key(1), options: options, members: members), options.contains(.increments) ? .score : .integer)
+    }
+
+    package var code: OperationCode { .collection(50) }
+
+    package mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, options.contains(.increments) ? .readWrite : .write)
+        coder.choice(&options)
+        coder.each(&members, ScoredMember(member: [], score: Score(0))) {
+            $0.score(&$1.score)
+            $0.string(&$1.member)
+        }
+    }
+
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        var set = try OpenCollection(key, .sortedSet, in: rows)
+        var (added, changed, result) = (Int64(0), Int64(0), Score?.none)
+        for new in members {
+            let old = try rows.score(of: new.member, in: set.header)
+            guard options.isDisjoint(with: old == nil ? .onlyExisting : .onlyNew) else { continue }
+            var score = new.score
+            if let old {
+                if options.contains(.increments) { score = Score(old.number + score.number) }
+                if score.number.isNaN {
+                    // Earlier members keep their new scores.
+                    try set.finish(in: &rows, slot: context.slot)
+                    return .failed(.scoreNotANumber)
+                }
+                if options.contains(.onlyGreater), score.number <= old.number { continue }
+                if options.contains(.onlyLess), score.number >= old.number { continue }
+            }
+            result = score
+            if old == nil { added += 1 } else if old?.number != score.number { changed += 1 } else { continue }
+            try set.setScore(score, of: new.member, insteadOf: old, in: &rows)
+        }
+        try set.finish(in: &rows, slot: context.slot)
+        if options.contains(.increments) { return .value(result?.text) }
+        return .integer(options.contains(.countsChanged) ? added + changed : added)
+    }
+
+    package func events(for key: Key) -> [KeyEvent] { [.sortedSet(options.contains(.increments) ? "zincr" : "zadd")] }
+}
+
+/// Removes members from the first sorted set that has any. Returns them as `Popped`, with their scores.
+struct SortedSetPop: WriteOperation {
+    var keys: [Key] = []
+    var takesHighest: Bool = false
+    var count: Int64 = 1
+
+    static let commands: [DataCommand] = [
+        pop("zpopmin", takesHighest: false, "Removes and returns those with the lowest scores."),
+        pop("zpopmax", takesHighest: true, "Removes and returns those with the highest scores."),
+        blockingPop("bzpopmin", takesHighest: false, "Waits for a member, and removes and returns the one with the lowest score."),
+        blockingPop("bzpopmax", takesHighest: true, "Waits for a member, and removes and returns the one with the highest score."),
+        DataCommand(
+            "zmpop", arity: -4, [.write, .movableKeys], keys: .counted(at: 1, .readWrite, .access, .delete), .sortedSet, since: "7.0.0",
+            complexity: "O(M*log(N))", "Removes and returns members of the first sorted set that has any."
+        ) { try popFirst($0, at: 1).command },
+        DataCommand(
+            "bzmpop", arity: -5, [.write, .movableKeys, .blocking], keys: .counted(at: 2, .readWrite, .access, .delete), .sortedSet,
+            since: "7.0.0", complexity: "O(M*log(N))", "Waits for members, and removes and returns some."
+        ) {
+            let (command, keys) = try popFirst($0, at: 2)
+            return .blocking(command, Blocking(keys: keys, awaited: .elements(.sortedSet), timeoutMilliseconds: try $0.timeout(1)))
+        },
+    ]
+
+    /// `ZPOPMIN key [count]`
+    private static func pop(_ name: String, takesHighest: Bool, _ summary: String) -> DataCommand {
+        DataCommand(name, arity: -2, .fastRemoval, keys: .readsAndDeletes, .sortedSet, since: "5.0.0", complexity: "O(M*log(N))", summary) {
+            guard $0.count <= 3 else { throw RequestError.syntax }
+            let count = try $0.optionalPopCount()
+            let pop = SortedSetPop(keys: [try $0.key(1)], takesHighest: takesHighest, count: count ?? 1)
+            let form = ReplyForm.popped(from: pop.keys, else: .array([])) { _, values in
+                count == nil ? .array(Reply.membersAndScores(values)) : .pairs(Reply.membersAndScores(values))
+            }
+            return .write(pop, form)
+        }
+    }
+
+    /// `BZPOPMIN key … timeout`
+    private static func blockingPop(_ name: String, takesHighest: Bool, _ summary: String) -> DataCommand {
+        DataCommand(
+            name, arity: -3, .fastRemoval + [.blocking], keys: .run(1, -2, [.readWrite, .access, .delete]), .sortedSet, since: "5.0.0",
+            complexity: "O(log(N))", summary
+        ) {
+            let (timeout, keys) = (try $0.timeout($0.count - 1), try $0.keys(1..<$0.count - 1))
+            let form = ReplyForm.popped(from: keys) { name, values in
+                values.count == 2 ? .array([.bulk(name)] + Reply.membersAndScores(values)) : nil
+            }
+            return .blocking(
+                .write(SortedSetPop(keys: keys, takesHighest: takesHighest), form),
+                Blocking(keys: keys, awaited: .elements(.sortedSet), timeoutMilliseconds: timeout))
+        }
+    }
+
+    /// `numkeys key … <MIN | MAX> [COUNT count]`
+    private static func popFirst(_ request: CommandRequest, at index: Int) throws(RequestError) -> (command: ParsedCommand, keys: [Key]) {
+        let (keys, next) = try request.countedKeys(at: index)
+        guard next < request.count, request.isWord(next, "MIN") || request.isWord(next, "MAX") else { throw .syntax }
+        let pop = SortedSetPop(keys: keys, takesHighest: request.isWord(next, "MAX"), count: try request.popCount(at: next + 1))
+        let form = ReplyForm.popped(from: keys) { name, values in
+            .array([.bulk(name), .array(values.pairs.map { .array([.string($0.member), .score($0.score)]) })])
+        }
+        return (.write(pop, form), keys)
+    }
+
+    var code: OperationCode { .collection(52) }
+    var onlyRemoves: Bool { true }
+    var mayAnswerManyElements: Bool { count > 1 }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.keys(&keys, .readWrite)
+        coder.flag(&takesHighest)
+        coder.number(&count)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        for (index, key) in keys.enumerated() {
+            guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { continue }
+            guard let taken = try rows.scoredMembers(in: SortedSetRange(isReversed: takesHighest, count: count), of: set.header) else {
+                return .failed(.answersTooLarge)
+            }
+            try set.removeScored(taken, from: &rows)
+            try set.finish(in: &rows, slot: context.slot)
+            return Popped(keyIndex: index, values: taken.values).outcome
+        }
+        return Popped.nothing
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.sortedSet(takesHighest ? "zpopmax" : "zpopmin")] }
+
+    func undoing(_ outcome: Outcome) -> (any WriteOperation)? {
+        guard let popped = Popped(outcome, from: keys) else { return nil }
+        let members = popped.values.pairs.map { ScoredMember(member: $0.member ?? [], score: Score(answered: $0.score) ?? Score(0)) }
+        return SortedSetAdd(key: keys[popped.keyIndex], options: .onlyNew, members: members)
+    }
+}
+
+/// Returns how many members it has removed.
+struct SortedSetRemoveRange: WriteOperation {
+    var key: Key = []
+    var range: SortedSetRange = SortedSetRange()
+
+    static let commands: [DataCommand] = [
+        command(by: .rank, since: "2.0.0", "Removes the members in a range of ranks."),
+        command(by: .score, since: "1.2.0", "Removes the members in a range of scores."),
+        command(by: .name, since: "2.8.9", "Removes the members in a range of names."),
+    ]
+
+    private static func name(_ order: SortedSetRange.Order) -> String {
+        order == .rank ? "zremrangebyrank" : order == .score ? "zremrangebyscore" : "zremrangebylex"
+    }
+
+    private static func command(by order: SortedSetRange.Order, since: String, _ summary: String) -> DataCommand {
+        DataCommand(name(order), arity: 4, [.write], keys: .deletes, .sortedSet, since: since, complexity: "O(M*log(N))", summary) {
+            let range = try SortedSetRange($0, at: 2, by: order)
+            return .write(SortedSetRemoveRange(key: try $0.key(1), range: range), .integer)
+        }
+    }
+
+    var code: OperationCode { .collection(53) }
+    var onlyRemoves: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        range.operands(&coder)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(0) }
+        let members = try rows.scoredMembers(in: range, of: set.header, bytesMax: .max) ?? []
+        if members.count == set.header.count {
+            _ = try rows.remove(key)
+        } else {
+            try set.removeScored(members, from: &rows)
+            try set.finish(in: &rows, slot: context.slot)
+        }
+        return .integer(Int64(members.count))
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.sortedSet(Self.name(range.order))] }
+}

@@ -1,0 +1,190 @@
+import RESP
+import Rows
+
+/// Some members of a sorted set, in their order: by rank, by score or by name. By default, all.
+struct SortedSetRange: Equatable, Sendable {
+    /// The numbers are part of the log's format.
+    enum Order: Int64 {
+        case rank = 0
+        case score = 1
+        case name = 2
+    }
+
+    /// The numbers are part of the log's format.
+    enum BoundKind: Int64 {
+        case inclusive = 0
+        case exclusive = 1
+        case unbounded = 2
+    }
+
+    struct Bound<Value: Equatable & Sendable>: Equatable, Sendable {
+        var kind: BoundKind
+        var value: Value
+    }
+
+    enum Bounds: Equatable, Sendable {
+        /// Ranks count from the end if the range is reversed, and negative ones from the other end.
+        case ranks(Int64, Int64)
+        case scores(Bound<Score>, Bound<Score>)
+        case names(Bound<Bytes>, Bound<Bytes>)
+    }
+
+    var bounds: Bounds = .ranks(0, -1)
+    var isReversed: Bool = false
+    var offset: Int64 = 0
+    /// Negative for all.
+    var count: Int64 = -1
+
+    var order: Order {
+        switch bounds {
+        case .ranks: .rank
+        case .scores: .score
+        case .names: .name
+        }
+    }
+
+    /// Every range has eight numbers, and those that its order does not use are 0. A range of names also has two strings.
+    mutating func operands(_ coder: inout OperandCoder) {
+        var (order, kinds) = (order, (BoundKind.inclusive, BoundKind.inclusive))
+        var (numbers, names) = ((Int64(0), Int64(0)), (Bytes(), Bytes()))
+        switch bounds {
+        case .ranks(let first, let last): numbers = (first, last)
+        case .scores(let lower, let upper): (kinds, numbers) = ((lower.kind, upper.kind), (lower.value.operand, upper.value.operand))
+        case .names(let lower, let upper): (kinds, names) = ((lower.kind, upper.kind), (lower.value, upper.value))
+        }
+        coder.choice(&order)
+        coder.flag(&isReversed)
+        coder.choice(&kinds.0)
+        coder.choice(&kinds.1)
+        coder.number(&numbers.0)
+        coder.number(&numbers.1)
+        coder.number(&offset)
+        coder.number(&count)
+        switch order {
+        case .rank: bounds = .ranks(numbers.0, numbers.1)
+        case .score:
+            bounds = .scores(Bound(kind: kinds.0, value: Score(operand: numbers.0)), Bound(kind: kinds.1, value: Score(operand: numbers.1)))
+        case .name:
+            coder.string(&names.0)
+            coder.string(&names.1)
+            bounds = .names(Bound(kind: kinds.0, value: names.0), Bound(kind: kinds.1, value: names.1))
+        }
+    }
+}
+
+// MARK: - Parsing
+
+extension SortedSetRange {
+    /// `start stop`, from `index` on.
+    init(_ request: CommandRequest, at index: Int, by order: Order, isReversed: Bool = false) throws(RequestError) {
+        self.isReversed = isReversed
+        // In a reversed range the upper bound comes first.
+        let (lower, upper) = isReversed ? (index + 1, index) : (index, index + 1)
+        switch order {
+        case .rank: bounds = .ranks(try request.integer(index), try request.integer(index + 1))
+        case .score: bounds = .scores(try Bound(request.arguments.text(lower)), try Bound(request.arguments.text(upper)))
+        case .name:
+            bounds = .names(try Bound(request.bytes(lower)), try Bound(request.bytes(upper)))
+            // Nothing follows the end or precedes the beginning.
+            if request.isWord(lower, "+") || request.isWord(upper, "-") { bounds = .ranks(1, 0) }
+        }
+    }
+}
+
+extension SortedSetRange.Bound<Score> {
+    fileprivate init(_ text: String) throws(RequestError) {
+        let isExclusive = text.hasPrefix("(")
+        guard let score = Score(text: isExclusive ? String(text.dropFirst()) : text) else {
+            throw RequestError("ERR min or max is not a float")
+        }
+        self.init(kind: isExclusive ? .exclusive : .inclusive, value: score)
+    }
+}
+
+extension SortedSetRange.Bound<Bytes> {
+    fileprivate init(_ text: Bytes) throws(RequestError) {
+        switch (text.first, text.count) {
+        case (UInt8(ascii: "-"), 1), (UInt8(ascii: "+"), 1): kind = .unbounded
+        case (UInt8(ascii: "["), _): kind = .inclusive
+        case (UInt8(ascii: "("), _): kind = .exclusive
+        default: throw RequestError("ERR min or max not valid string range item")
+        }
+        value = Bytes(text.dropFirst())
+    }
+
+    fileprivate func excludes(_ name: ArraySlice<UInt8>, asUpper: Bool) -> Bool {
+        guard kind != .unbounded else { return false }
+        if kind == .exclusive, name.elementsEqual(value) { return true }
+        return asUpper ? value.lexicographicallyPrecedes(name) : name.lexicographicallyPrecedes(value)
+    }
+}
+
+// MARK: - Reading
+
+extension SortedSetRange {
+    /// Redis scans a set of up to this size. So a range of names also works there if the scores differ but ascend with the names.
+    private static let scannedMax: Int = 128
+    fileprivate static let skippedOneByOneMax: Int64 = 128
+
+    /// The subkeys of its members, without regard to offset and count; nil if it is empty. A range of ranks ends after `limit` members.
+    func subkeys(in set: Collection, _ rows: some ReadableRows) throws -> (range: ElementRange, limit: Int64)? {
+        var (start, end, limit) = (Bytes(), Bytes?.none, Int64.max)
+        switch bounds {
+        case .ranks(let first, let last):
+            guard let ranks = set.indexes(first, last) else { return nil }
+            let (size, first) = (Int64(clamping: set.count), ranks.lowerBound)
+            limit = Int64(ranks.count)
+            guard first > 0 else { break }
+            guard let entry = try RankIndex.entry(at: UInt64(isReversed ? size - 1 - first : first), in: set, rows) else { return nil }
+            if isReversed { end = entry + [0] } else { start = entry }
+        case .scores(let lower, let upper):
+            if lower.kind != .unbounded { start = Bytes(ordered: lower.value.order + (lower.kind == .exclusive ? 1 : 0)) }
+            if upper.kind != .unbounded { end = Bytes(ordered: upper.value.order + (upper.kind == .inclusive ? 1 : 0)) }
+        case .names(let lower, let upper) where set.count <= Self.scannedMax:
+            let all = try rows.elements(in: RankIndex.subkeys(from: [], to: nil), of: set, limit: Self.scannedMax)
+            let run = all.map { RankIndex.entry(at: $0.subkey) }
+                .drop { lower.excludes($0.dropFirst(8), asUpper: false) }.prefix { !upper.excludes($0.dropFirst(8), asUpper: true) }
+            guard let first = run.first, let last = run.last else { return nil }
+            (start, end) = (first, last + [0])
+        case .names(let lower, let upper):
+            // A range of names requires equal scores, so the first member's score stands for all.
+            guard let first = try rows.elements(in: RankIndex.subkeys(from: [], to: nil), of: set, limit: 1).first else { return nil }
+            let score = Bytes(RankIndex.entry(at: first.subkey).prefix(8))
+            start = lower.kind == .unbounded ? score : score + lower.value + (lower.kind == .exclusive ? [0] : [])
+            if upper.kind != .unbounded { end = score + upper.value + (upper.kind == .inclusive ? [0] : []) }
+        }
+        let range = RankIndex.subkeys(from: start, to: end, isReversed: isReversed)
+        return range.isEmpty ? nil : (range, limit)
+    }
+}
+
+extension ReadableRows {
+    /// Calls `body` with each member's entry in `RankIndex`, until it returns false.
+    func forEachMember(in range: SortedSetRange, of set: Collection, _ body: (_ entry: Bytes) throws -> Bool) throws {
+        guard range.offset >= 0, range.count != 0, var (subkeys, rest) = try range.subkeys(in: set, self) else { return }
+        if range.count > 0 { rest = min(rest, range.count) }
+        var skipped = range.offset
+        if skipped > SortedSetRange.skippedOneByOneMax, range.order != .rank {
+            // The rank index finds the first member after the offset.
+            let start = RankIndex.entry(at: subkeys.isReversed ? subkeys.upper : subkeys.lower)
+            let rank = Int64(clamping: try RankIndex.rank(of: start, in: set, self))
+            let (target, isBeyond) = subkeys.isReversed ? (rank - 1 - skipped, false) : rank.addingReportingOverflow(skipped)
+            guard target >= 0, !isBeyond, let entry = try RankIndex.entry(at: UInt64(target), in: set, self) else { return }
+            if subkeys.isReversed {
+                subkeys.upper = RankIndex.subkeys(from: entry + [0], to: nil).lower
+            } else {
+                subkeys.lower = RankIndex.subkeys(from: entry, to: nil).lower
+            }
+            skipped = 0
+        }
+        let expected = min(rest, Int64(ElementPages.firstLimit)) + min(skipped, SortedSetRange.skippedOneByOneMax)
+        try forEachElement(in: subkeys, of: set, expected: Int(expected)) { element in
+            guard skipped == 0 else {
+                skipped -= 1
+                return true
+            }
+            rest -= 1
+            return try body(RankIndex.entry(at: element.subkey)) && rest > 0
+        }
+    }
+}

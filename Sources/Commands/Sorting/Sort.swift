@@ -1,0 +1,181 @@
+import RESP
+import Rows
+
+/// Returns the elements of a list, a set or a sorted set in another order.
+struct Sort: ReadOperation {
+    var key: Key = []
+    var isDescending: Bool = false
+    var isByText: Bool = false
+    var offset: Int64 = 0
+    /// A negative count takes all.
+    var count: Int64 = -1
+    var isUnsorted: Bool = false
+    /// As in Redis, the members of a set are sorted by their bytes for a script or for `STORE`, even if the request asks for no order.
+    var ordersSets: Bool = false
+    /// The pattern of `BY`. Without one, it is empty, and each element is its own weight.
+    var weightPattern: Bytes = []
+    /// The patterns of `GET`.
+    var resultPatterns: [Bytes] = []
+
+    private static let categories: [CommandDescription.Category] = [.set, .sortedset, .list, .dangerous]
+
+    static let commands: [DataCommand] = [
+        DataCommand(
+            "sort", arity: -2, .slowWrite + [.movableKeys], keys: .reads, .generic, categories: categories, since: "1.0.0",
+            complexity: "O(N+M*log(M))", "Sorts the elements of a list, a set or a sorted set, and perhaps stores them."
+        ) { try parse($0, mayStore: true) },
+        DataCommand(
+            "sort_ro", arity: -2, [.readonly, .movableKeys], keys: .reads, .generic, categories: categories, since: "7.0.0",
+            complexity: "O(N+M*log(M))", "Sorts the elements of a list, a set or a sorted set."
+        ) { try parse($0, mayStore: false) },
+    ]
+
+    /// `SORT key [BY pattern] [LIMIT offset count] [GET pattern …] [ASC | DESC] [ALPHA] [STORE destination]`
+    private static func parse(_ request: CommandRequest, mayStore: Bool) throws(RequestError) -> ParsedCommand {
+        var (sort, options, destination) = (Sort(), request.options(from: 2), Key?.none)
+        while let word = options.word() {
+            switch word {
+            case "ASC": sort.isDescending = false
+            case "DESC": sort.isDescending = true
+            case "ALPHA": sort.isByText = true
+            case "LIMIT" where options.remainingCount >= 2: (sort.offset, sort.count) = (try options.integer(), try options.integer())
+            case "BY": sort.weightPattern = try options.bytes()
+            case "GET": sort.resultPatterns.append(try options.bytes())
+            case "STORE" where mayStore: destination = try options.key()
+            default: throw .syntax
+            }
+        }
+        // A pattern without a star gives all elements the same weight, so they stay as they are.
+        sort.isUnsorted = !sort.weightPattern.isEmpty && !sort.weightPattern.contains(UInt8(ascii: "*"))
+        (sort.key, sort.ordersSets) = (try request.key(1), destination != nil)
+        return destination.map { .write(SortInto(destination: $0, sort: sort), .integer) } ?? .read(sort, .values)
+    }
+
+    var code: OperationCode { .collection(4) }
+    var keyPatterns: [Bytes] { [weightPattern] + resultPatterns }
+
+    var inScript: Sort {
+        var sort = self
+        sort.ordersSets = true
+        return sort
+    }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.flag(&isDescending)
+        coder.flag(&isByText)
+        coder.number(&offset)
+        coder.number(&count)
+        coder.flag(&isUnsorted)
+        var lastFlag: Int64? = ordersSets ? 1 : nil
+        coder.trailingNumber(&lastFlag)
+        coder.require(lastFlag ?? 1 == 1, "a flag")
+        ordersSets = lastFlag != nil
+        coder.string(&weightPattern)
+        coder.strings(&resultPatterns)
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        switch try result(from: rows, in: context, isBounded: true) {
+        case .success(let answer): answer.outcome
+        case .failure(let failure): .failed(failure)
+        }
+    }
+
+    /// Each pattern of `GET` multiplies the result. With `isBounded`, that fails at the size of the largest answer.
+    fileprivate func result(
+        from rows: some ReadableRows, in context: OperationContext, isBounded: Bool
+    ) throws -> Result<BoundedAnswer, CommandFailure> {
+        let collection = try rows.collection(of: key)
+        var elements = try collection.map { try self.elements(of: $0, in: rows) } ?? []
+        let isOrderedSet = isUnsorted && ordersSets && collection?.kind == .set
+        if !isUnsorted || isOrderedSet {
+            let (pattern, isByText) = (isOrderedSet ? [] : weightPattern, isByText || isOrderedSet)
+            var weighted: [(element: Bytes, text: Bytes, number: Double)] = []
+            for element in elements {
+                let weight = pattern.isEmpty ? element : try value(of: pattern, for: element, in: rows, context)
+                var number = 0.0
+                if !isByText, let weight {
+                    guard let parsed = Double(String(decoding: weight, as: UTF8.self)), !parsed.isNaN else {
+                        return .failure(.scoresNotNumbers)
+                    }
+                    number = parsed
+                }
+                weighted.append((element, weight ?? [], number))
+            }
+            // The bytes of the elements break ties, so that every replica gets the same order.
+            weighted.sort { one, other in
+                if isByText, one.text != other.text { return one.text.precedes(other.text) != isDescending }
+                if one.number != other.number { return (one.number < other.number) != isDescending }
+                return one.element != other.element && one.element.precedes(other.element) != isDescending
+            }
+            elements = weighted.map(\.element)
+        }
+        let kept = elements.dropFirst(max(Int(clamping: offset), 0)).prefix(count < 0 ? .max : Int(clamping: count))
+        var answer = BoundedAnswer()
+        for element in kept {
+            if resultPatterns.isEmpty { answer.append(element) }
+            for pattern in resultPatterns {
+                answer.append(optional: try value(of: pattern, for: element, in: rows, context))
+                if answer.isTooLong, isBounded { return .failure(.answersTooLarge) }
+            }
+        }
+        return .success(answer)
+    }
+
+    private func elements(of collection: Collection, in rows: some ReadableRows) throws -> [Bytes] {
+        switch collection.kind {
+        case .hash, .stream: throw WrongKind()
+        case .list: return try rows.allElements(in: ListPositions.all, of: collection).map(\.value)
+        case .set: return try rows.allElements(in: MemberSubkey.all, of: collection).map { MemberSubkey.member($0.subkey) }
+        case .sortedSet:
+            let range = SortedSetRange(isReversed: isUnsorted && isDescending)
+            return try rows.scoredMembers(in: range, of: collection, bytesMax: .max)?.map(\.member) ?? []
+        }
+    }
+
+    /// `#` is the element itself. In any other pattern the element replaces the `*`, and `->` comes before the field of a hash.
+    private func value(of pattern: Bytes, for element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> Bytes? {
+        if pattern == [UInt8(ascii: "#")] { return element }
+        guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return nil }
+        let rest = pattern[(star + 1)...]
+        let arrow = rest.indices.first { $0 + 2 < rest.endIndex && rest[$0] == UInt8(ascii: "-") && rest[$0 + 1] == UInt8(ascii: ">") }
+        let (name, database) = (Bytes(pattern[..<star] + element + rest[..<(arrow ?? rest.endIndex)]), Database(of: key))
+        // In release 0.2.0, the patterns name stored keys.
+        let stored = context.isSecondLevel && database == .first ? name : database.stored(name)
+        do {
+            guard let arrow else { return try rows.value(of: stored) }
+            return try rows.collection(of: stored, .hash).flatMap { try rows.member(Bytes(rest[(arrow + 2)...]), of: $0)?.value }
+        } catch is WrongKind {
+            return nil
+        }
+    }
+}
+
+/// Stores the result of a `Sort` as a list. Returns its length.
+struct SortInto: WriteOperation {
+    var destination: Key = []
+    var sort: Sort = Sort()
+
+    var code: OperationCode { .collection(5) }
+    var keyPatterns: [Bytes] { sort.keyPatterns }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&destination, .write)
+        sort.operands(&coder)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        // Release 0.2.0 stores a result of any size, and its entries have to do the same here.
+        switch try sort.result(from: rows, in: context, isBounded: !context.isSecondLevel) {
+        case .failure(let failure): return .failed(failure)
+        case .success(let result):
+            var list = try OpenCollection(replacing: destination, .list, in: &rows)
+            for value in result.values { try list.push(value ?? [], at: .right, in: &rows) }
+            try list.finish(in: &rows, expiry: .never, slot: context.slot)
+            return .integer(Int64(result.values.count))
+        }
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.list("sortstore")] }
+}

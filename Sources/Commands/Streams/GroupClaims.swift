@@ -1,0 +1,201 @@
+import RESP
+import Rows
+
+/// Transfers pending entries to a consumer. Returns those that it has transferred.
+struct GroupClaim: WriteOperation {
+    /// What `time` means. The numbers are part of the log's format.
+    enum TimeForm: Int64 {
+        case now = 0
+        case instant = 1
+        case idleTime = 2
+    }
+
+    var key: Key = []
+    var group: Bytes = []
+    var consumer: Bytes = []
+    var idleMin: Int64 = 0
+    /// Returns no fields, and counts no delivery.
+    var returnsOnlyIDs: Bool = false
+    /// Also takes entries that are not pending.
+    var isForced: Bool = false
+    var deliveryCount: Int64?
+    var timeForm: TimeForm = .now
+    /// When the entries count as delivered.
+    var time: Int64 = 0
+    var ids: [StreamID] = []
+
+    static let commands: [DataCommand] = .single(
+        "xclaim", arity: -6, .fastRemoval, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
+        "Gives entries to another consumer."
+    ) { .write(try parse($0), .tree) }
+
+    /// `XCLAIM key group consumer milliseconds id … [IDLE milliseconds] [TIME milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupClaim {
+        var claim = GroupClaim()
+        for index in 5..<request.count {
+            guard let id = try? request.streamID(index) else { break }
+            claim.ids.append(id)
+        }
+        guard !claim.ids.isEmpty else { throw StreamID.invalid }
+        var options = request.options(from: 5 + claim.ids.count)
+        while let word = options.word() {
+            switch word {
+            case "FORCE": claim.isForced = true
+            case "JUSTID": claim.returnsOnlyIDs = true
+            case "IDLE" where options.hasMore: (claim.timeForm, claim.time) = (.idleTime, try options.integer())
+            case "TIME" where options.hasMore: (claim.timeForm, claim.time) = (.instant, try options.integer())
+            case "RETRYCOUNT" where options.hasMore: claim.deliveryCount = try options.integer()
+            // Only Redis's own replication needs it.
+            case "LASTID" where options.hasMore: _ = try request.streamID(try options.next())
+            default: throw RequestError("ERR Unrecognized XCLAIM option '\(request.arguments.prefix(word.index))'")
+            }
+        }
+        claim.idleMin = try request.integer(4, from: .min, else: "ERR Invalid min-idle-time argument for XCLAIM")
+        (claim.key, claim.group, claim.consumer) = (try request.key(1), try request.value(2), try request.value(3))
+        return claim
+    }
+
+    var code: OperationCode { .collection(105) }
+    var mayAnswerManyElements: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        var (hasCount, count) = (deliveryCount != nil, deliveryCount ?? 0)
+        coder.key(&key, .readWrite)
+        coder.string(&group)
+        coder.string(&consumer)
+        coder.number(&idleMin)
+        coder.flag(&returnsOnlyIDs)
+        coder.flag(&isForced)
+        coder.flag(&hasCount)
+        coder.number(&count)
+        coder.choice(&timeForm)
+        coder.number(&time)
+        coder.streamIDs(&ids)
+        deliveryCount = hasCount ? count : nil
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
+        var claimed: [Outcome] = []
+        var reads = SharedReads<StreamID, Outcome>()
+        for id in ids {
+            guard case .claimed(let entry) = try claim(id, &open, &rows) else { continue }
+            if let item = reads.value(of: id, byteCount: \.byteCount, read: { answer(for: entry) }) { claimed.append(item) }
+        }
+        try open.stream.finish(in: &rows, slot: context.slot)
+        return .items(claimed)
+    }
+
+    fileprivate enum Effect {
+        case claimed(Element)
+        case skipped
+        /// The stream no longer has the entry, and now it is not pending either.
+        case removed
+    }
+
+    fileprivate func claim(_ id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows) throws -> Effect {
+        let (now, old) = (rows.time, try rows.delivery(id, of: group, in: open.stream.header))
+        guard let entry = try rows.entry(id, of: open.stream.header) else {
+            guard try open.removePending(id, from: &rows) else { return .skipped }
+            open.state.pendingCount = open.state.pendingCount.reduced(by: 1)
+            try open.save(in: &rows)
+            return .removed
+        }
+        if let old {
+            guard now.reduced(by: old.time) >= idleMin else { return .skipped }
+            try open.removePending(id, from: &rows)
+        } else {
+            guard isForced else { return .skipped }
+            open.state.pendingCount += 1
+            try open.save(in: &rows)
+        }
+        let count = deliveryCount.map(UInt64.init(clamping:)) ?? old.map { $0.count + (returnsOnlyIDs ? 0 : 1) } ?? 1
+        try open.addPending(id, StreamDelivery(time: deliveryTime(at: now), count: count, consumer: consumer), in: &rows)
+        try open.changeConsumer(consumer, in: &rows) {
+            $0.pendingCount += 1
+            if old != nil { ($0.seenAt, $0.activeAt) = (now, now) }
+        }
+        return .claimed(entry)
+    }
+
+    private func deliveryTime(at now: UInt64) -> UInt64 {
+        switch timeForm {
+        case .now: now
+        case .instant: UInt64(clamping: time)
+        case .idleTime: now.reduced(by: UInt64(clamping: time))
+        }
+    }
+
+    fileprivate func answer(for entry: Element) -> Outcome { returnsOnlyIDs ? .value(entry.streamID.text) : entry.streamEntry }
+
+    func events(for key: Key) -> [KeyEvent] { [] }
+}
+
+/// Claims the next idle entries. Returns the cursor (0-0 at the end), the entries, and the IDs of those that the stream no longer has.
+struct GroupClaimNext: WriteOperation {
+    var key: Key = []
+    var group: Bytes = []
+    var consumer: Bytes = []
+    var idleMin: Int64 = 0
+    var first: StreamID = .zero
+    var count: Int64 = 100
+    var returnsOnlyIDs: Bool = false
+
+    static let commands: [DataCommand] = .single(
+        "xautoclaim", arity: -6, .fastRemoval, keys: .deletes, .stream, tips: [.anyOutput], since: "6.2.0", complexity: "O(N)",
+        "Gives entries that are idle to another consumer."
+    ) { .write(try parse($0), .tree) }
+
+    /// `XAUTOCLAIM key group consumer milliseconds start [COUNT count] [JUSTID]`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupClaimNext {
+        var (claim, options) = (GroupClaimNext(), request.options(from: 6))
+        while let word = options.word() {
+            switch word {
+            case "JUSTID": claim.returnsOnlyIDs = true
+            case "COUNT":
+                claim.count = try options.integer()
+                guard claim.count > 0, claim.count <= .max / 16 else { throw RequestError("ERR COUNT must be > 0") }
+            default: throw .syntax
+            }
+        }
+        claim.idleMin = try request.integer(4, from: .min, else: "ERR Invalid min-idle-time argument for XAUTOCLAIM")
+        guard let first = try request.streamBound(5, isLower: true) else { throw RequestError("ERR invalid start ID for the interval") }
+        (claim.first, claim.key, claim.group, claim.consumer) = (first, try request.key(1), try request.value(2), try request.value(3))
+        return claim
+    }
+
+    var code: OperationCode { .collection(106) }
+    var mayAnswerManyElements: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .readWrite)
+        coder.string(&group)
+        coder.string(&consumer)
+        coder.number(&idleMin)
+        coder.streamID(&first)
+        coder.number(&count)
+        coder.flag(&returnsOnlyIDs)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
+        let claim = GroupClaim(group: group, consumer: consumer, idleMin: idleMin, returnsOnlyIDs: returnsOnlyIDs)
+        let countMax = min(max(Int(clamping: count), 1), scanCountMax)
+        // It examines ten entries for each one that it may return. One more gives the cursor.
+        let examinedMax = countMax * 10
+        let range = StreamSubkey.pending(of: group, from: first)
+        var pending = try rows.elements(in: range, of: open.stream.header, limit: examinedMax + 1)[...]
+        var (claimed, removed): ([Outcome], [Bytes?]) = ([], [])
+        while claimed.count + removed.count < countMax, pending.startIndex < examinedMax, let id = pending.popFirst()?.streamID {
+            switch try claim.claim(id, &open, &rows) {
+            case .claimed(let entry): claimed.append(claim.answer(for: entry))
+            case .skipped: break
+            case .removed: removed.append(id.text)
+            }
+        }
+        try open.stream.finish(in: &rows, slot: context.slot)
+        return .items([.value((pending.first?.streamID ?? .zero).text), .items(claimed), .values(removed)])
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [] }
+}

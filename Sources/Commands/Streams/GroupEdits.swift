@@ -1,0 +1,150 @@
+import RESP
+import Rows
+
+extension DataCommand {
+    fileprivate static func xgroup(
+        _ name: String, arity: Int, _ access: KeyPositions.Access, since: String = "5.0.0", _ summary: String,
+        parse: @escaping @Sendable (CommandRequest) throws -> ParsedCommand
+    ) -> DataCommand {
+        DataCommand(
+            "xgroup|\(name)", arity: arity, access == .insert ? .slowWrite : [.write], keys: .run(2, 2, [.readWrite, access]), .stream,
+            since: since, summary, parse: parse)
+    }
+}
+
+/// Sets how far a consumer group has read, or creates a group that has read so far.
+struct GroupSetID: WriteOperation {
+    var key: Key = []
+    var createsGroup: Bool = false
+    /// `.last` stands for the stream's last ID.
+    var last: StreamID = .zero
+    var readCount: Int64?
+    var createsStream: Bool = false
+    var group: Bytes = []
+
+    static let commands: [DataCommand] = [
+        .xgroup("create", arity: -5, .insert, "Creates a group.") { .write(try parse($0, createsGroup: true), .ok) },
+        .xgroup("setid", arity: -5, .update, "Sets the last ID that a group has had.") { .write(try parse($0, createsGroup: false), .ok) },
+    ]
+
+    /// `XGROUP <CREATE | SETID> key group <id | $> [MKSTREAM] [ENTRIESREAD count]`
+    private static func parse(_ request: CommandRequest, createsGroup: Bool) throws(RequestError) -> GroupSetID {
+        var (change, options) = (GroupSetID(key: try request.key(2), createsGroup: createsGroup), request.options(from: 5))
+        while let word = options.word() {
+            switch word {
+            case "MKSTREAM" where createsGroup: change.createsStream = true
+            case "ENTRIESREAD":
+                let count = try options.integer(from: -1, else: "ERR value for ENTRIESREAD must be positive or -1")
+                change.readCount = count < 0 ? nil : count
+            default: throw .syntax
+            }
+        }
+        change.last = request.isWord(4, "$") ? .last : request.isWord(4, "-") ? .zero : try request.streamID(4)
+        change.group = try request.value(3)
+        return change
+    }
+
+    var code: OperationCode { .collection(createsGroup ? 97 : 98) }
+    var name: String { createsGroup ? "group create" : "group set id" }
+    var variants: [GroupSetID] { [GroupSetID(createsGroup: true), GroupSetID()] }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.streamID(&last)
+        coder.optionalCount(&readCount)
+        coder.flag(&createsStream)
+        coder.string(&group)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        if !createsStream, try rows.collection(of: key, .stream) == nil { return .failed(.streamMissing) }
+        let stream = try OpenCollection(key, .stream, in: rows)
+        let existing = try OpenGroup(group, of: stream, in: rows)
+        guard createsGroup == (existing == nil) else { return .failed(createsGroup ? .groupExists : .noGroup) }
+        var open = existing ?? OpenGroup(adding: group, StreamGroup(last: .zero), to: stream)
+        open.state.last = last == .last ? stream.header.streamState.last : last
+        open.state.readCount = readCount.map { UInt64($0) }
+        try open.save(in: &rows)
+        try open.stream.finish(in: &rows, slot: context.slot)
+        return .done
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.stream(createsGroup ? "xgroup-create" : "xgroup-setid")] }
+}
+
+/// Removes a consumer group. Returns 1 if it existed.
+struct GroupRemove: WriteOperation {
+    var key: Key = []
+    var group: Bytes = []
+
+    static let commands: [DataCommand] = [
+        .xgroup("destroy", arity: 4, .delete, "Deletes a group.") {
+            .write(GroupRemove(key: try $0.key(2), group: try $0.value(3)), .integer)
+        }
+    ]
+
+    var code: OperationCode { .collection(99) }
+    var onlyRemoves: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.string(&group)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard let stream = try OpenCollection(existing: key, .stream, in: rows) else { return .failed(.streamMissing) }
+        guard var open = try OpenGroup(group, of: stream, in: rows) else { return .integer(0) }
+        try open.remove(from: &rows)
+        try open.stream.finish(in: &rows, slot: context.slot)
+        return .integer(1)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.stream("xgroup-destroy")] }
+}
+
+/// Creates a consumer, and returns 1 if it is new. Or removes one, and returns how many entries it had pending.
+struct ConsumerChange: WriteOperation {
+    var key: Key = []
+    var removes: Bool = false
+    var group: Bytes = []
+    var consumer: Bytes = []
+
+    static let commands: [DataCommand] = [
+        .xgroup("createconsumer", arity: 5, .insert, since: "6.2.0", "Creates a consumer.") { try parse($0, removes: false) },
+        .xgroup("delconsumer", arity: 5, .delete, "Deletes a consumer, and forgets what it had to deal with.") {
+            try parse($0, removes: true)
+        },
+    ]
+
+    private static func parse(_ request: CommandRequest, removes: Bool) throws -> ParsedCommand {
+        try .write(ConsumerChange(key: request.key(2), removes: removes, group: request.value(3), consumer: request.value(4)), .integer)
+    }
+
+    var code: OperationCode { .collection(removes ? 101 : 100) }
+    var name: String { removes ? "consumer remove" : "consumer create" }
+    var variants: [ConsumerChange] { [ConsumerChange(), ConsumerChange(removes: true)] }
+    var onlyRemoves: Bool { removes }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.string(&group)
+        coder.string(&consumer)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard let stream = try OpenCollection(existing: key, .stream, in: rows) else { return .failed(.streamMissing) }
+        guard var open = try OpenGroup(group, of: stream, in: rows) else { return .failed(.noGroup) }
+        var count: UInt64 = 1
+        if removes {
+            count = try open.removeConsumer(consumer, from: &rows)
+            try open.save(in: &rows)
+        } else {
+            guard try rows.element(StreamSubkey.consumer(consumer, of: group), of: stream.header) == nil else { return .integer(0) }
+            try open.changeConsumer(consumer, in: &rows) { _ in }
+        }
+        try open.stream.finish(in: &rows, slot: context.slot)
+        return .count(count)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.stream(removes ? "xgroup-delconsumer" : "xgroup-createconsumer")] }
+}

@@ -1,0 +1,222 @@
+import RESP
+package import Rows
+
+/// Delivers entries to a consumer of a group. Returns them by stream, as `StreamRead` does.
+package struct GroupRead: WriteOperation {
+    var keys: [Key] = []
+    var count: Int64?
+    var skipsAcknowledgement: Bool = false
+    /// One for each key. `.last` asks for new entries, and any other ID for the consumer's pending entries after it.
+    var ids: [StreamID] = []
+    var group: Bytes = []
+    var consumer: Bytes = []
+    /// Whether pending entries count as delivered again. Release 0.2.0 can't do that, so only the leader sets it, from feature level 3 on.
+    package var countsRedelivery: Bool = false
+
+    package static let commands: [DataCommand] = .single(
+        "xreadgroup", arity: -7, [.write, .movableKeys, .blocking], keys: .streams, .stream, since: "5.0.0", complexity: "O(N)",
+        "Returns entries that no consumer of the group has had."
+    ) {
+        let options = try StreamReadOptions($0, isForGroup: true)
+        let read = GroupRead(
+            keys: options.keys, count: options.count, skipsAcknowledgement: options.skipsAcknowledgement, ids: options.ids,
+            group: options.group, consumer: options.consumer)
+        let command = ParsedCommand.write(read, .entries(byStream: read.keys))
+        // Pending entries need no waiting.
+        return read.readsPending ? command : options.blocking(command, for: .groupEntries(read.group))
+    }
+
+    package var readsPending: Bool { ids.contains { $0 != .last } }
+
+    /// Of the form that clients send.
+    package static let number: UInt8 = 102
+
+    package var code: OperationCode { countsRedelivery ? .collection(108, level: 3) : .collection(Self.number) }
+    package var name: String { countsRedelivery ? "group read again" : "group read" }
+    package var variants: [GroupRead] { [GroupRead(), GroupRead(countsRedelivery: true)] }
+    package var mayAnswerManyElements: Bool { true }
+
+    package mutating func operands(_ coder: inout OperandCoder) {
+        coder.keys(&keys, .readWrite)
+        coder.string(&group)
+        coder.string(&consumer)
+        coder.optionalCount(&count)
+        coder.flag(&skipsAcknowledgement)
+        coder.streamIDs(&ids)
+        coder.require(ids.count == keys.count, "an ID for each stream")
+    }
+
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        for key in keys where try OpenGroup(group, at: key, in: rows) == nil { return .failed(.noGroup) }
+        var answer: [Outcome] = []
+        for (index, (key, id)) in zip(keys, ids).enumerated() {
+            guard var open = try OpenGroup(group, at: key, in: rows) else { continue }
+            let entries = id == .last ? try deliverNew(&open, &rows, in: context) : try deliverPending(after: id, &open, &rows)
+            try open.stream.finish(in: &rows, slot: context.slot)
+            if id != .last || !entries.isEmpty { answer.append(.entries(entries, ofStreamAt: index)) }
+        }
+        return .items(answer)
+    }
+
+    private func deliverNew(_ open: inout OpenGroup, _ rows: inout some Rows, in context: OperationContext) throws -> [Outcome] {
+        var entries: [Element] = []
+        var byteCount = 0
+        if let first = open.state.last.next {
+            try rows.forEachElement(in: StreamSubkey.entries(first, .last), of: open.stream.header) {
+                entries.append($0)
+                byteCount += $0.streamEntryByteCount
+                // What does not fit comes with the next command.
+                return entries.count < count ?? .max && byteCount < min(Outcome.bytesMax, context.answerBytesMax) / 2
+            }
+        }
+        let (now, pending) = (rows.time, skipsAcknowledgement ? [] : entries)
+        try open.changeConsumer(consumer, in: &rows) {
+            $0.seenAt = now
+            if !entries.isEmpty { $0.activeAt = now }
+            $0.pendingCount += UInt64(pending.count)
+        }
+        guard let last = entries.last?.streamID else { return [] }
+        for entry in pending {
+            // After `XGROUP SETID` an entry may come a second time, also while it is pending.
+            if try open.removePending(entry.streamID, from: &rows) { open.state.pendingCount = open.state.pendingCount.reduced(by: 1) }
+            try open.addPending(entry.streamID, StreamDelivery(time: now, count: 1, consumer: consumer), in: &rows)
+        }
+        open.state.pendingCount += UInt64(pending.count)
+        open.state.last = last
+        let stream = open.stream.header
+        open.state.readCount = try open.state.readCount.map { $0 + UInt64(entries.count) } ?? rows.addedCount(upTo: last, in: stream)
+        if last == stream.streamState.last { open.state.readCount = stream.streamState.addedCount }
+        try open.save(in: &rows)
+        return entries.map(\.streamEntry)
+    }
+
+    /// An entry that has been removed from the stream comes without fields.
+    private func deliverPending(after id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows) throws -> [Outcome] {
+        var pending: [(id: StreamID, entry: Outcome?)] = []
+        if let first = id.next, count != 0 {
+            let (stream, range) = (open.stream.header, StreamSubkey.pending(of: group, consumer, from: first))
+            let ids = try rows.allElements(in: range, of: stream, limit: Int(clamping: count ?? .max)).map(\.streamID)
+            pending = try ids.map { ($0, try rows.entry($0, of: stream)?.streamEntry) }
+        }
+        if countsRedelivery {
+            let now = rows.time
+            try open.changeConsumer(consumer, in: &rows) { $0.seenAt = now }
+            for (id, entry) in pending where entry != nil {
+                let subkey = StreamSubkey.pending(id, of: group)
+                guard let old = try rows.element(subkey, of: open.stream.header) else { continue }
+                var delivery = StreamDelivery(bytes: old)
+                delivery.time = now
+                if delivery.count < .max { delivery.count += 1 }
+                try open.stream.put(delivery.bytes, at: subkey, insteadOf: old, in: &rows)
+            }
+        }
+        return pending.map { $0.entry ?? .items([.value($0.id.text), .nullArray]) }
+    }
+
+    package func events(for key: Key) -> [KeyEvent] { [] }
+}
+
+/// Removes entries from a group's pending entries. Returns how many.
+struct GroupAcknowledge: WriteOperation {
+    var key: Key = []
+    var ids: [StreamID] = []
+    var group: Bytes = []
+
+    static let commands: [DataCommand] = .single(
+        "xack", arity: -4, .fastRemoval, keys: .updates, .stream, since: "5.0.0", complexity: "O(N)",
+        "Says that entries have been dealt with."
+    ) { .write(GroupAcknowledge(key: try $0.key(1), ids: try $0.streamIDs(from: 3), group: try $0.value(2)), .integer) }
+
+    var code: OperationCode { .collection(103) }
+    var onlyRemoves: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.string(&group)
+        coder.streamIDs(&ids)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var open = try OpenGroup(group, at: key, in: rows) else { return .integer(0) }
+        var count: UInt64 = 0
+        for id in ids where try open.removePending(id, from: &rows) { count += 1 }
+        guard count > 0 else { return .integer(0) }
+        open.state.pendingCount = open.state.pendingCount.reduced(by: count)
+        try open.save(in: &rows)
+        try open.stream.finish(in: &rows, slot: context.slot)
+        return .count(count)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [] }
+}
+
+/// Returns a group's pending entries, each with its ID, consumer, idle time and number of deliveries.
+struct GroupPending: ReadOperation {
+    var key: Key = []
+    var group: Bytes = []
+    var first: StreamID = .zero
+    var last: StreamID = .zero
+    /// Nil asks for the summary.
+    var count: Int64?
+    var idleMin: Int64 = 0
+    var consumer: Bytes?
+
+    static let commands: [DataCommand] = .single(
+        "xpending", arity: -3, [.readonly], keys: .reads, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
+        "Returns what consumers still have to deal with."
+    ) { .read(try parse($0), .tree) }
+
+    /// `XPENDING key group [[IDLE milliseconds] start end count [consumer]]`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupPending {
+        var pending = GroupPending(key: try request.key(1), group: try request.value(2))
+        guard request.count > 3 else { return pending }
+        let hasIdleTime = request.isWord(3, "IDLE")
+        let start = hasIdleTime ? 5 : 3
+        guard start + 3...start + 4 ~= request.count else { throw .syntax }
+        if hasIdleTime { pending.idleMin = try request.integer(4) }
+        pending.first = try request.streamBound(start, isLower: true) ?? .last
+        pending.last = try request.streamBound(start + 1, isLower: false) ?? .zero
+        pending.count = max(try request.integer(start + 2), 0)
+        pending.consumer = try request.values(from: start + 3).first
+        return pending
+    }
+
+    var code: OperationCode { .collection(104) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.streamID(&first)
+        coder.streamID(&last)
+        coder.optionalCount(&count)
+        coder.number(&idleMin)
+        coder.string(&group)
+        coder.trailingString(&consumer)
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        guard let stream = try rows.collection(of: key, .stream), let state = try rows.group(group, of: stream) else {
+            return .failed(.noGroup)
+        }
+        guard let count else { return try summary(of: state, in: stream, rows) }
+        guard count > 0 else { return .items([]) }
+        var found: [Outcome] = []
+        try rows.forEachPending(of: group, consumer, from: first, to: last, in: stream) { id, delivery in
+            let idle = context.now.reduced(by: delivery.time)
+            if idle >= idleMin { found.append(.items([.value(id.text), .value(delivery.consumer), .count(idle), .count(delivery.count)])) }
+            return found.count < count
+        }
+        return .items(found)
+    }
+
+    /// The number of pending entries, their first and last ID, and each consumer with its number.
+    private func summary(of state: StreamGroup, in stream: Collection, _ rows: some ReadableRows) throws -> Outcome {
+        let ends = try [false, true].map { isReversed in
+            var range = StreamSubkey.pending(of: group)
+            range.isReversed = isReversed
+            return Outcome.value(try rows.elements(in: range, of: stream, limit: 1).first?.streamID.text)
+        }
+        let consumers = try rows.consumers(of: group, in: stream).filter { $0.state.pendingCount > 0 }
+            .map { Outcome.values([$0.name, Bytes(numbers: [$0.state.pendingCount])]) }
+        return .items([.count(state.pendingCount)] + ends + [consumers.isEmpty ? .nullArray : .items(consumers)])
+    }
+}

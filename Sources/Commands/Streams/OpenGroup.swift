@@ -1,0 +1,85 @@
+import Rows
+
+/// A consumer group while a command changes it.
+struct OpenGroup {
+    var stream: OpenCollection
+    let name: Bytes
+    var state: StreamGroup
+    /// What the group's element holds; nil until a new group is saved.
+    private var stored: Bytes?
+
+    /// Nil if the stream or the group does not exist.
+    init?(_ name: Bytes, of stream: OpenCollection?, in rows: some ReadableRows) throws {
+        guard let stream, let stored = try rows.element(StreamSubkey.group(name), of: stream.header) else { return nil }
+        (self.stream, self.name, state, self.stored) = (stream, name, StreamGroup(bytes: stored), stored)
+    }
+
+    init?(_ name: Bytes, at key: Key, in rows: some ReadableRows) throws {
+        try self.init(name, of: OpenCollection(existing: key, .stream, in: rows), in: rows)
+    }
+
+    /// Adds a group that the stream does not have.
+    init(adding name: Bytes, _ state: StreamGroup, to stream: OpenCollection) {
+        (self.stream, self.name, self.state) = (stream, name, state)
+        self.stream.header.streamState.groupCount += 1
+    }
+
+    /// Writes `state` to the group's element.
+    mutating func save(in rows: inout some Rows) throws {
+        let bytes = state.bytes
+        try stream.put(bytes, at: StreamSubkey.group(name), insteadOf: stored, in: &rows)
+        stored = bytes
+    }
+
+    mutating func remove(from rows: inout some Rows) throws {
+        if let stored { try stream.remove(Element(subkey: StreamSubkey.group(name), value: stored), from: &rows) }
+        for consumer in try rows.consumers(of: name, in: stream.header) { _ = try removeConsumer(consumer.name, from: &rows) }
+        stream.header.streamState.groupCount = stream.header.streamState.groupCount.reduced(by: 1)
+    }
+
+    /// Creates the consumer if it does not exist.
+    mutating func changeConsumer(_ consumer: Bytes, in rows: inout some Rows, _ change: (inout StreamConsumer) -> Void) throws {
+        let subkey = StreamSubkey.consumer(consumer, of: name)
+        let old = try rows.element(subkey, of: stream.header)
+        var new = old.map(StreamConsumer.init(bytes:)) ?? StreamConsumer(seenAt: rows.time)
+        change(&new)
+        try stream.put(new.bytes, at: subkey, insteadOf: old, in: &rows)
+    }
+
+    /// Removes a consumer and its pending entries. Returns how many these were.
+    mutating func removeConsumer(_ consumer: Bytes, from rows: inout some Rows) throws -> UInt64 {
+        guard let stored = try rows.wholeElement(StreamSubkey.consumer(consumer, of: name), of: stream.header) else { return 0 }
+        var count: UInt64 = 0
+        var pages = ElementPages(StreamSubkey.pending(of: name, consumer), of: stream.header)
+        while case let page = try pages.next(from: rows), !page.isEmpty {
+            for element in page {
+                _ = try removeDelivery(element.streamID, from: &rows)
+                try stream.remove(element, from: &rows)
+                count += 1
+            }
+        }
+        try stream.remove(stored, from: &rows)
+        state.pendingCount = state.pendingCount.reduced(by: count)
+        return count
+    }
+
+    /// The caller counts the entry for the group and for the consumer.
+    mutating func addPending(_ id: StreamID, _ delivery: StreamDelivery, in rows: inout some Rows) throws {
+        try stream.put(delivery.bytes, at: StreamSubkey.pending(id, of: name), insteadOf: nil, in: &rows)
+        try stream.put([], at: StreamSubkey.pending(id, of: name, delivery.consumer), insteadOf: nil, in: &rows)
+    }
+
+    /// Updates the count of the entry's consumer; the caller updates that of the group. False if the entry was not pending.
+    @discardableResult mutating func removePending(_ id: StreamID, from rows: inout some Rows) throws -> Bool {
+        guard let consumer = try removeDelivery(id, from: &rows)?.consumer else { return false }
+        try stream.remove(Element(subkey: StreamSubkey.pending(id, of: name, consumer), value: []), from: &rows)
+        try changeConsumer(consumer, in: &rows) { $0.pendingCount = $0.pendingCount.reduced(by: 1) }
+        return true
+    }
+
+    private mutating func removeDelivery(_ id: StreamID, from rows: inout some Rows) throws -> StreamDelivery? {
+        guard let element = try rows.wholeElement(StreamSubkey.pending(id, of: name), of: stream.header) else { return nil }
+        try stream.remove(element, from: &rows)
+        return StreamDelivery(bytes: element.value)
+    }
+}

@@ -1,0 +1,178 @@
+import RESP
+import Rows
+
+/// Adds an entry, and returns its ID.
+struct StreamAdd: WriteOperation {
+    /// How much of the ID the client has given. The numbers are part of the log's format.
+    enum GivenPart: Int64 {
+        case nothing = 0
+        case milliseconds = 1
+        case whole = 2
+    }
+
+    var key: Key = []
+    var onlyIfExists: Bool = false
+    var givenPart: GivenPart = .nothing
+    var id: StreamID = .zero
+    var trimming: StreamTrimming = StreamTrimming()
+    /// Fields and values, alternating.
+    var fields: [Bytes] = []
+
+    static let commands: [DataCommand] = .single(
+        "xadd", arity: -5, .fastWrite, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", "Adds an entry, and returns its ID."
+    ) { .write(try parse($0), .value) }
+
+    /// `XADD key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value …`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> StreamAdd {
+        var (add, options) = (StreamAdd(), request.options(from: 2))
+        while true {
+            if options.take("NOMKSTREAM") {
+                add.onlyIfExists = true
+            } else {
+                guard let trimming = try StreamTrimming(parsing: &options) else { break }
+                add.trimming = trimming
+            }
+        }
+        let fieldCount = options.remainingCount - 1
+        guard fieldCount >= 2, fieldCount.isMultiple(of: 2) else { throw .wrongArity("xadd") }
+        let text = request.arguments.text(options.index)
+        if text.hasSuffix("-*") {
+            (add.givenPart, add.id) = (.milliseconds, try StreamID(parsing: text.dropLast(2)))
+        } else if text != "*" {
+            (add.givenPart, add.id) = (.whole, try StreamID(parsing: text))
+            guard add.id > .zero else { throw RequestError("ERR The ID specified in XADD must be greater than 0-0") }
+        }
+        (add.key, add.fields) = (try request.key(1), try request.values(from: options.index + 1))
+        return add
+    }
+
+    var code: OperationCode { .collection(90) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.flag(&onlyIfExists)
+        coder.choice(&givenPart)
+        coder.streamID(&id)
+        trimming.operands(&coder)
+        coder.strings(&fields)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        if onlyIfExists, try rows.collection(of: key, .stream) == nil { return .value(nil) }
+        var stream = try OpenCollection(key, .stream, in: rows)
+        var state = stream.header.streamState
+        guard let id = newID(after: state.last, at: rows.time) else {
+            return .failed(state.last == .last ? .streamFull : .streamIDTooSmall)
+        }
+        try stream.put(StreamFields.bytes(fields), at: StreamSubkey.entry(id), insteadOf: nil, in: &rows)
+        state.last = id
+        state.addedCount += 1
+        stream.header.streamState = state
+        stream.header.count += 1
+        _ = try trimming.trim(&stream, in: &rows)
+        try stream.finish(in: &rows, slot: context.slot)
+        return .value(id.text)
+    }
+
+    private func newID(after last: StreamID, at time: UInt64) -> StreamID? {
+        switch givenPart {
+        case .nothing: time > last.milliseconds ? StreamID(time, 0) : last.next
+        case .milliseconds where id.milliseconds > last.milliseconds: StreamID(id.milliseconds, 0)
+        case .milliseconds: id.milliseconds == last.milliseconds && last.sequence < .max ? last.next : nil
+        case .whole: id > last ? id : nil
+        }
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.stream("xadd")] }
+}
+
+/// Removes entries by their IDs. Returns how many.
+struct StreamRemove: WriteOperation {
+    var key: Key = []
+    var ids: [StreamID] = []
+
+    static let commands: [DataCommand] = .single(
+        "xdel", arity: -3, .fastRemoval, keys: .deletes, .stream, since: "5.0.0", complexity: "O(N)", "Removes entries."
+    ) { .write(StreamRemove(key: try $0.key(1), ids: try $0.streamIDs(from: 2)), .integer) }
+
+    var code: OperationCode { .collection(91) }
+    var onlyRemoves: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.streamIDs(&ids)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .integer(0) }
+        let oldCount = stream.header.count
+        for id in ids {
+            guard let entry = try rows.entry(id, of: stream.header) else { continue }
+            try stream.remove(entry, from: &rows)
+            stream.header.count -= 1
+            if id > stream.header.streamState.removed { stream.header.streamState.removed = id }
+        }
+        try stream.finish(in: &rows, slot: context.slot)
+        return .count(oldCount - stream.header.count)
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.stream("xdel")] }
+}
+
+/// Sets a stream's last ID, and its counters.
+struct StreamSetID: WriteOperation {
+    var key: Key = []
+    var last: StreamID = .zero
+    var addedCount: Int64?
+    var removed: StreamID = .zero
+
+    static let commands: [DataCommand] = .single(
+        "xsetid", arity: -3, .fastWrite, keys: .updates, .stream, since: "5.0.0", "Sets the last ID of a stream."
+    ) { .write(try parse($0), .ok) }
+
+    /// `XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> StreamSetID {
+        var (change, options) = (StreamSetID(), request.options(from: 3))
+        while let word = options.word() {
+            switch word {
+            case "ENTRIESADDED": change.addedCount = try options.integer(from: 0, else: "ERR entries_added must be positive")
+            case "MAXDELETEDID": change.removed = try request.streamID(try options.next())
+            default: throw .syntax
+            }
+        }
+        change.last = try request.streamID(2)
+        guard change.removed <= change.last else {
+            throw RequestError("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
+        }
+        change.key = try request.key(1)
+        return change
+    }
+
+    var code: OperationCode { .collection(95) }
+    var name: String { "stream set id" }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.streamID(&last)
+        coder.optionalCount(&addedCount)
+        coder.streamID(&removed)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .failed(.noSuchKey) }
+        var state = stream.header.streamState
+        if let newest = try rows.lastEntry(of: stream.header), last < newest.streamID { return .failed(.streamBehindLast) }
+        guard last >= state.removed else { return .failed(.streamBehindRemoved) }
+        if let addedCount {
+            guard addedCount >= stream.header.count else { return .failed(.streamCountTooSmall) }
+            state.addedCount = UInt64(addedCount)
+        }
+        (state.last, state.removed) = (last, max(state.removed, removed))
+        stream.header.streamState = state
+        stream.touch()
+        try stream.finish(in: &rows, slot: context.slot)
+        return .done
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.stream("xsetid")] }
+}

@@ -1,0 +1,203 @@
+import Rows
+
+/// The details in a stream's row.
+struct StreamState {
+    var last: StreamID
+    /// The number of entries that were ever added.
+    var addedCount: UInt64
+    /// The highest ID that `XDEL` has removed.
+    var removed: StreamID
+    var groupCount: UInt64
+}
+
+extension Collection {
+    var streamState: StreamState {
+        get {
+            let all = details + repeatElement(0, count: max(0, 6 - details.count))
+            return StreamState(last: StreamID(all[0], all[1]), addedCount: all[2], removed: StreamID(all[3], all[4]), groupCount: all[5])
+        }
+        set(new) {
+            details = [
+                new.last.milliseconds, new.last.sequence, new.addedCount, new.removed.milliseconds, new.removed.sequence, new.groupCount,
+            ]
+        }
+    }
+}
+
+/// The subkeys of a stream's elements. Ranges of IDs include both ends.
+enum StreamSubkey {
+    static let entries: ElementRange = ElementRange(under: [1])
+    static let groups: ElementRange = ElementRange(under: [2])
+
+    static func entry(_ id: StreamID) -> Bytes { [1] + id.bytes }
+    static func group(_ group: Bytes) -> Bytes { [2] + group }
+    static func consumer(_ consumer: Bytes, of group: Bytes) -> Bytes { [3] + counted(group) + consumer }
+
+    /// An entry that was delivered and not acknowledged is listed twice: for its group, and for its consumer.
+    static func pending(_ id: StreamID, of group: Bytes, _ consumer: Bytes? = nil) -> Bytes {
+        consumer.map { [5] + counted(group) + counted($0) + id.bytes } ?? [4] + counted(group) + id.bytes
+    }
+
+    static func entries(_ first: StreamID, _ last: StreamID, isReversed: Bool = false) -> ElementRange {
+        ElementRange(from: entry(first), to: entry(last) + [0], isReversed: isReversed)
+    }
+
+    static func consumers(of group: Bytes) -> ElementRange {
+        ElementRange(from: consumer([], of: group), to: consumer(Bytes(repeating: 255, count: 9), of: group))
+    }
+
+    static func pending(of group: Bytes, _ consumer: Bytes? = nil, from first: StreamID = .zero, to last: StreamID = .last) -> ElementRange
+    {
+        ElementRange(from: pending(first, of: group, consumer), to: pending(last, of: group, consumer) + [0])
+    }
+
+    private static func counted(_ name: Bytes) -> Bytes { Bytes(ordered: UInt64(name.count)) + name }
+}
+
+extension Element {
+    /// The subkeys of entries and of pending entries end with the ID.
+    var streamID: StreamID { StreamID(bytes: subkey, at: subkey.count - 16) }
+
+    /// An entry as `XRANGE` returns it.
+    var streamEntry: Outcome { .items([.value(streamID.text), .values(StreamFields.fields(value))]) }
+
+    /// What an entry counts towards the size of an answer.
+    var streamEntryByteCount: Int { value.count + 64 }
+}
+
+/// The value of an entry: its fields and values. Each begins with its length and a colon, so that people can read it.
+enum StreamFields {
+    static func bytes(_ fields: [Bytes]) -> Bytes {
+        var bytes: Bytes = []
+        for field in fields {
+            bytes += String(field.count).utf8
+            bytes.append(UInt8(ascii: ":"))
+            bytes += field
+        }
+        return bytes
+    }
+
+    static func fields(_ bytes: Bytes) -> [Bytes] {
+        var fields: [Bytes] = []
+        var rest = bytes[...]
+        while let colon = rest.firstIndex(of: UInt8(ascii: ":")), let count = [UInt64](text: Bytes(rest[..<colon]))?.first,
+            count < rest.endIndex - colon
+        {
+            fields.append(Bytes(rest[(colon + 1)...].prefix(Int(count))))
+            rest = rest[(colon + 1 + Int(count))...]
+        }
+        return fields
+    }
+}
+
+/// The value of a consumer group's element.
+struct StreamGroup {
+    /// The last ID that was delivered.
+    var last: StreamID
+    /// Nil if it is unknown, because the group began in the middle or entries were removed.
+    var readCount: UInt64?
+    var pendingCount: UInt64 = 0
+
+    var bytes: Bytes { Bytes(numbers: [last.milliseconds, last.sequence, readCount ?? .max, pendingCount]) }
+}
+
+extension StreamGroup {
+    init(bytes: Bytes) {
+        let numbers = ([UInt64](text: bytes) ?? []) + [0, 0, 0, 0]
+        self.init(last: StreamID(numbers[0], numbers[1]), readCount: numbers[2] == .max ? nil : numbers[2], pendingCount: numbers[3])
+    }
+}
+
+/// The value of a consumer's element.
+struct StreamConsumer {
+    var seenAt: UInt64
+    /// When it last got an entry; 0 if never.
+    var activeAt: UInt64 = 0
+    var pendingCount: UInt64 = 0
+
+    var bytes: Bytes { Bytes(numbers: [seenAt, activeAt, pendingCount]) }
+}
+
+extension StreamConsumer {
+    init(bytes: Bytes) {
+        let numbers = ([UInt64](text: bytes) ?? []) + [0, 0, 0]
+        self.init(seenAt: numbers[0], activeAt: numbers[1], pendingCount: numbers[2])
+    }
+}
+
+/// The value of a group's pending entry: when it was last delivered, how often, and to which consumer.
+struct StreamDelivery {
+    var time: UInt64
+    var count: UInt64
+    var consumer: Bytes
+
+    var bytes: Bytes { Bytes(numbers: [time, count]) + [UInt8(ascii: " ")] + consumer }
+}
+
+extension StreamDelivery {
+    init(bytes: Bytes) {
+        let parts = bytes.split(separator: UInt8(ascii: " "), maxSplits: 2, omittingEmptySubsequences: false)
+        let numbers = parts.prefix(2).map { [UInt64](text: Bytes($0))?.first ?? 0 } + [0, 0]
+        self.init(time: numbers[0], count: numbers[1], consumer: parts.count > 2 ? Bytes(parts[2]) : [])
+    }
+}
+
+extension UInt64 {
+    /// The difference, or 0 if it would be negative.
+    func reduced(by amount: UInt64) -> UInt64 { self - Swift.min(amount, self) }
+}
+
+extension ReadableRows {
+    func firstEntry(of stream: Collection) throws -> Element? { try elements(in: StreamSubkey.entries, of: stream, limit: 1).first }
+
+    func lastEntry(of stream: Collection) throws -> Element? {
+        try elements(in: StreamSubkey.entries(.zero, .last, isReversed: true), of: stream, limit: 1).first
+    }
+
+    func entry(_ id: StreamID, of stream: Collection) throws -> Element? { try wholeElement(StreamSubkey.entry(id), of: stream) }
+
+    func group(_ name: Bytes, of stream: Collection) throws -> StreamGroup? {
+        try element(StreamSubkey.group(name), of: stream).map(StreamGroup.init(bytes:))
+    }
+
+    func delivery(_ id: StreamID, of group: Bytes, in stream: Collection) throws -> StreamDelivery? {
+        try element(StreamSubkey.pending(id, of: group), of: stream).map(StreamDelivery.init(bytes:))
+    }
+
+    /// Calls `body` for each pending entry of the group, or of one consumer, until it returns false.
+    func forEachPending(
+        of group: Bytes, _ consumer: Bytes?, from first: StreamID = .zero, to last: StreamID = .last, in stream: Collection,
+        _ body: (StreamID, StreamDelivery) throws -> Bool
+    ) throws {
+        try forEachElement(in: StreamSubkey.pending(of: group, consumer, from: first, to: last), of: stream) {
+            let value = try consumer == nil ? $0.value : element(StreamSubkey.pending($0.streamID, of: group), of: stream) ?? []
+            return try body($0.streamID, StreamDelivery(bytes: value))
+        }
+    }
+
+    func groups(of stream: Collection) throws -> [(name: Bytes, state: StreamGroup)] {
+        try named(in: StreamSubkey.groups, of: stream).map { ($0, StreamGroup(bytes: $1)) }
+    }
+
+    func consumers(of group: Bytes, in stream: Collection) throws -> [(name: Bytes, state: StreamConsumer)] {
+        try named(in: StreamSubkey.consumers(of: group), of: stream).map { ($0, StreamConsumer(bytes: $1)) }
+    }
+
+    /// Each subkey consists of the range's lower bound and a name.
+    private func named(in range: ElementRange, of stream: Collection) throws -> [(name: Bytes, value: Bytes)] {
+        try allElements(in: range, of: stream).map { (Bytes($0.subkey.dropFirst(range.lower.count)), $0.value) }
+    }
+
+    /// How many entries the group has not read yet. Nil if that is unknown.
+    func lag(of group: StreamGroup, in stream: Collection) throws -> UInt64? {
+        try (addedCount(upTo: group.last, in: stream) ?? group.readCount).map(stream.streamState.addedCount.reduced(by:))
+    }
+
+    /// How many entries were ever added up to this ID. Nil if that is unknown, because later ones may have been removed.
+    func addedCount(upTo id: StreamID, in stream: Collection) throws -> UInt64? {
+        let state = stream.streamState
+        guard id < state.last, let first = try firstEntry(of: stream)?.streamID else { return state.addedCount }
+        guard state.removed < first, id <= first else { return nil }
+        return state.addedCount.reduced(by: stream.count) + (id == first ? 1 : 0)
+    }
+}

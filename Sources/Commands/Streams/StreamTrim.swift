@@ -1,0 +1,116 @@
+import RESP
+import Rows
+
+/// Removes the oldest entries. Returns how many.
+struct StreamTrim: WriteOperation {
+    var key: Key = []
+    var trimming: StreamTrimming = StreamTrimming()
+
+    static let commands: [DataCommand] = .single(
+        "xtrim", arity: -4, [.write], keys: .deletes, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
+        "Removes the oldest entries."
+    ) {
+        var options = $0.options(from: 2)
+        guard let trimming = try StreamTrimming(parsing: &options), !options.hasMore else { throw RequestError.syntax }
+        return .write(StreamTrim(key: try $0.key(1), trimming: trimming), .integer)
+    }
+
+    var code: OperationCode { .collection(92) }
+    var onlyRemoves: Bool { true }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        trimming.operands(&coder)
+    }
+
+    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .integer(0) }
+        let count = try trimming.trim(&stream, in: &rows)
+        try stream.finish(in: &rows, slot: context.slot)
+        return .integer(Int64(count))
+    }
+
+    func events(for key: Key) -> [KeyEvent] { [.stream("xtrim")] }
+}
+
+/// What `MAXLEN` and `MINID` remove.
+struct StreamTrimming: Equatable {
+    enum Rule: Equatable {
+        case keepAll
+        case length(UInt64)
+        case before(StreamID)
+    }
+
+    /// Redis keeps this many entries together. Here a block ends at each hundredth entry that was ever added.
+    static let entriesPerBlock: Int64 = 100
+
+    var rule: Rule = .keepAll
+    /// The most entries to remove. 0 sets no limit.
+    var limit: Int64 = 0
+    /// Removes only whole blocks, so that a stream of bounded length is not trimmed at every addition.
+    var isInBlocks: Bool = false
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        var (form, threshold): (UInt8, StreamID) =
+            switch rule {
+            case .keepAll: (0, .zero)
+            case .length(let length): (1, StreamID(length, 0))
+            case .before(let id): (2, id)
+            }
+        coder.number(&form)
+        coder.require(form <= 2, "a rule for trimming")
+        coder.streamID(&threshold)
+        rule = form == 0 ? .keepAll : form == 1 ? .length(threshold.milliseconds) : .before(threshold)
+        coder.number(&limit)
+        coder.flag(&isInBlocks)
+    }
+
+    /// Returns how many entries it has removed.
+    func trim(_ stream: inout OpenCollection, in rows: inout some Rows) throws -> Int {
+        let (range, countMax): (ElementRange, Int)
+        switch rule {
+        case .keepAll: return 0
+        case .length(let length):
+            let excess = Int(clamping: stream.header.count.reduced(by: length))
+            (range, countMax) = (StreamSubkey.entries, wholeBlocks(limited(excess), of: stream.header))
+        case .before(let id):
+            guard let last = id.previous else { return 0 }
+            (range, countMax) = (StreamSubkey.entries(.zero, last), limited(.max))
+        }
+        guard countMax > 0 else { return 0 }
+        let oldest = try rows.allElements(in: range, of: stream.header, limit: countMax)
+        let count = wholeBlocks(oldest.count, of: stream.header)
+        for entry in oldest.prefix(count) { try stream.remove(entry, from: &rows) }
+        stream.header.count -= UInt64(count)
+        return count
+    }
+
+    private func limited(_ count: Int) -> Int { limit > 0 ? min(count, Int(clamping: limit)) : count }
+
+    /// Rounds a number of oldest entries down to the end of a block, if only whole blocks go.
+    private func wholeBlocks(_ count: Int, of stream: Collection) -> Int {
+        guard isInBlocks else { return count }
+        let earlierCount = stream.streamState.addedCount.reduced(by: stream.count)
+        return max(0, count - Int((earlierCount &+ UInt64(count)) % UInt64(Self.entriesPerBlock)))
+    }
+}
+
+extension StreamTrimming {
+    /// `<MAXLEN | MINID> [= | ~] threshold [LIMIT count]`. Nil if something else comes next.
+    init?(parsing options: inout CommandOptions) throws(RequestError) {
+        let isByLength = options.take("MAXLEN")
+        guard isByLength || options.take("MINID") else { return nil }
+        let isApproximate = !options.take("=") && options.take("~")
+        rule =
+            isByLength
+            ? .length(UInt64(try options.integer(from: 0, else: "ERR The MAXLEN argument must be >= 0.")))
+            : .before(try options.request.streamID(try options.next()))
+        // If no entry is to be left, Redis also removes the last block, which is not full.
+        isInBlocks = isApproximate && rule != .length(0)
+        // Redis has the same default, so that no command takes long.
+        limit = isApproximate ? 100 * Self.entriesPerBlock : 0
+        guard options.take("LIMIT", operands: 1) else { return }
+        guard isApproximate else { throw RequestError("ERR syntax error, LIMIT cannot be used without the special ~ option") }
+        limit = try options.integer(from: 0, else: "ERR The LIMIT argument must be >= 0.")
+    }
+}

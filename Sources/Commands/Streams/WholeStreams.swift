@@ -1,0 +1,60 @@
+import RDB
+import Rows
+
+extension ReadableRows {
+    /// `countMax` limits the entries, and the pending entries of each consumer. Nil if they are too large for an answer.
+    func wholeStream(_ stream: Collection, countMax: Int = .max) throws -> WholeStream? {
+        let state = stream.streamState
+        var whole = WholeStream(last: state.last, removed: state.removed, addedCount: state.addedCount)
+        var byteCount = 0
+        try forEachElement(in: StreamSubkey.entries, of: stream) {
+            whole.entries.append(WholeStream.Entry(id: $0.streamID, fields: StreamFields.fields($0.value)))
+            byteCount += $0.streamEntryByteCount
+            return whole.entries.count < countMax && byteCount <= Outcome.bytesMax
+        }
+        whole.groups = try groups(of: stream).map { name, group in
+            let consumers = try consumers(of: name, in: stream).map { consumer, state in
+                var pending: [WholeStream.Delivery] = []
+                try forEachPending(of: name, consumer, in: stream) { id, delivery in
+                    pending.append(WholeStream.Delivery(id: id, time: delivery.time, count: delivery.count))
+                    byteCount += 64
+                    return pending.count < countMax && byteCount <= Outcome.bytesMax
+                }
+                return WholeStream.Consumer(
+                    name: consumer, seenAt: state.seenAt, activeAt: state.activeAt, pendingCount: state.pendingCount, pending: pending)
+            }
+            return WholeStream.Group(
+                name: name, last: group.last, readCount: group.readCount, lag: try lag(of: group, in: stream), consumers: consumers)
+        }
+        return byteCount <= Outcome.bytesMax ? whole : nil
+    }
+}
+
+extension Rows {
+    /// Replaces the key's value and TTL. Requires that the stream is consistent.
+    mutating func storeStream(_ whole: WholeStream, at key: Key, slot: UInt64) throws {
+        var stream = try OpenCollection(replacing: key, .stream, in: &self)
+        stream.header.count = UInt64(whole.entries.count)
+        stream.header.streamState = StreamState(last: whole.last, addedCount: whole.addedCount, removed: whole.removed, groupCount: 0)
+        for entry in whole.entries {
+            try stream.put(StreamFields.bytes(entry.fields), at: StreamSubkey.entry(entry.id), insteadOf: nil, in: &self)
+        }
+        for group in whole.groups {
+            var open = OpenGroup(adding: group.name, StreamGroup(last: group.last, readCount: group.readCount), to: stream)
+            for consumer in group.consumers {
+                for delivery in consumer.pending {
+                    try open.addPending(
+                        delivery.id, StreamDelivery(time: delivery.time, count: delivery.count, consumer: consumer.name), in: &self)
+                }
+                let state = StreamConsumer(
+                    seenAt: consumer.seenAt, activeAt: consumer.activeAt, pendingCount: UInt64(consumer.pending.count))
+                try open.changeConsumer(consumer.name, in: &self) { $0 = state }
+                open.state.pendingCount += state.pendingCount
+            }
+            try open.save(in: &self)
+            stream = open.stream
+        }
+        stream.touch()
+        try stream.finish(in: &self, expiry: .never, slot: slot)
+    }
+}

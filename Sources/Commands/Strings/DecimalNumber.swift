@@ -1,0 +1,153 @@
+/// A number for `INCRBYFLOAT`.
+///
+/// Redis adds in the machine's `long double`, whose digits differ between processors. Replicas must not differ. So the sum is exact here, and
+/// only the result is rounded.
+struct DecimalNumber: Hashable, Sendable {
+    /// Longer texts are refused, as by Redis.
+    private static let textBytesMax = 5_119
+    /// Numbers have to lie between 10 to these powers: about what a `long double` holds.
+    private static let powerMax = 4_932
+    private static let powerMin = -4_950
+    private static let decimalsMax = 17
+
+    /// From the highest to the lowest, without zeros at the front. Empty for 0.
+    private let digits: [UInt8]
+    /// The power of ten of the last digit.
+    private let power: Int
+    private let isNegative: Bool
+    let isInfinite: Bool
+
+    static let zero = DecimalNumber(digits: [], power: 0, isNegative: false)
+
+    private init(digits: [UInt8], power: Int, isNegative: Bool, isInfinite: Bool = false) {
+        self.digits = [UInt8](digits.drop { $0 == 0 })
+        self.power = power
+        self.isNegative = isNegative
+        self.isInfinite = isInfinite
+    }
+
+    /// Takes what C takes as a decimal number, and infinities. Nil for anything else.
+    init?(text: [UInt8]) {
+        guard text.count <= Self.textBytesMax else { return nil }
+        var rest = text[...]
+        let isNegative = rest.first == UInt8(ascii: "-")
+        if isNegative || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
+        if Self.isInfinity(rest) {
+            self.init(digits: [], power: 0, isNegative: isNegative, isInfinite: true)
+            return
+        }
+        var digits = Self.takeDigits(&rest)
+        var power = 0
+        if rest.first == UInt8(ascii: ".") {
+            rest.removeFirst()
+            let decimals = Self.takeDigits(&rest)
+            digits += decimals
+            power = -decimals.count
+        }
+        guard !digits.isEmpty else { return nil }
+        if let letter = rest.first {
+            rest.removeFirst()
+            guard letter | 0x20 == UInt8(ascii: "e"), let exponent = Self.exponent(rest) else { return nil }
+            power += exponent
+        }
+        self.init(digits: digits, power: power, isNegative: isNegative)
+        guard self.digits.isEmpty || Self.powerMin + 1...Self.powerMax ~= power + self.digits.count else { return nil }
+    }
+
+    private static func isInfinity(_ text: ArraySlice<UInt8>) -> Bool {
+        let letters = text.map { $0 | 0x20 }
+        return letters == Array("inf".utf8) || letters == Array("infinity".utf8)
+    }
+
+    private static func takeDigits(_ text: inout ArraySlice<UInt8>) -> [UInt8] {
+        let digits = text.prefix { UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 }
+        text = text[digits.endIndex...]
+        return digits.map { $0 - UInt8(ascii: "0") }
+    }
+
+    /// Large exponents are cut: they are beyond every limit anyway.
+    private static func exponent(_ text: ArraySlice<UInt8>) -> Int? {
+        var rest = text
+        let isNegative = rest.first == UInt8(ascii: "-")
+        if isNegative || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
+        let digits = takeDigits(&rest)
+        guard !digits.isEmpty, rest.isEmpty else { return nil }
+        let size = digits.reduce(0) { min($0 * 10 + Int($1), 1_000_000) }
+        return isNegative ? -size : size
+    }
+
+    /// Nil if the sum is not finite.
+    static func + (left: DecimalNumber, right: DecimalNumber) -> DecimalNumber? {
+        guard !left.isInfinite, !right.isInfinite else { return nil }
+        if left.digits.isEmpty { return right }
+        if right.digits.isEmpty { return left }
+        let power = min(left.power, right.power)
+        let (one, other) = (left.digits(downTo: power), right.digits(downTo: power))
+        let sum: DecimalNumber
+        if left.isNegative == right.isNegative {
+            sum = DecimalNumber(digits: added(one, other), power: power, isNegative: left.isNegative)
+        } else if one.count != other.count ? one.count > other.count : !one.lexicographicallyPrecedes(other) {
+            sum = DecimalNumber(digits: subtracted(one, other), power: power, isNegative: left.isNegative)
+        } else {
+            sum = DecimalNumber(digits: subtracted(other, one), power: power, isNegative: right.isNegative)
+        }
+        return sum.digits.count + power <= powerMax ? sum : nil
+    }
+
+    private func digits(downTo lowest: Int) -> [UInt8] { digits + repeatElement(0, count: power - lowest) }
+
+    private static func added(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
+        var (longer, shorter) = one.count >= other.count ? (one, other) : (other, one)
+        longer.insert(0, at: 0)
+        shorter.insert(contentsOf: repeatElement(0, count: longer.count - shorter.count), at: 0)
+        var carry: UInt8 = 0
+        for index in longer.indices.reversed() {
+            let sum = longer[index] + shorter[index] + carry
+            carry = sum >= 10 ? 1 : 0
+            longer[index] = sum - carry * 10
+        }
+        return longer
+    }
+
+    /// `one` is not below `other`.
+    private static func subtracted(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
+        var rest = one
+        let shift = one.count - other.count
+        var borrow: UInt8 = 0
+        for index in rest.indices.reversed() {
+            let amount = (index >= shift ? other[index - shift] : 0) + borrow
+            borrow = rest[index] < amount ? 1 : 0
+            rest[index] = rest[index] + borrow * 10 - amount
+        }
+        return rest
+    }
+
+    /// At most 17 decimals, without zeros at the end and without an exponent. A number halfway between two is rounded to the even one.
+    var text: [UInt8] {
+        let rounded = self.rounded
+        guard !rounded.digits.isEmpty else { return [UInt8(ascii: "0")] }
+        var digits = rounded.power > 0 ? rounded.digits(downTo: 0) : rounded.digits
+        let decimals = max(-rounded.power, 0)
+        // One digit stands before the point.
+        if digits.count <= decimals { digits.insert(contentsOf: repeatElement(0, count: decimals + 1 - digits.count), at: 0) }
+        var text = digits.map { $0 + UInt8(ascii: "0") }
+        if decimals > 0 {
+            text.insert(UInt8(ascii: "."), at: text.count - decimals)
+            while text.last == UInt8(ascii: "0") { text.removeLast() }
+            if text.last == UInt8(ascii: ".") { text.removeLast() }
+        }
+        return rounded.isNegative ? [UInt8(ascii: "-")] + text : text
+    }
+
+    private var rounded: DecimalNumber {
+        let dropped = -Self.decimalsMax - power
+        guard dropped > 0 else { return self }
+        guard dropped <= digits.count else { return .zero }
+        var kept = Array(digits.dropLast(dropped))
+        let rest = digits.suffix(dropped)
+        let isOdd = (kept.last ?? 0) % 2 == 1
+        let isHalf = rest.first == 5 && rest.dropFirst().allSatisfy { $0 == 0 }
+        if isHalf ? isOdd : rest[rest.startIndex] >= 5 { kept = Self.added(kept, [1]) }
+        return DecimalNumber(digits: kept, power: -Self.decimalsMax, isNegative: isNegative)
+    }
+}

@@ -1,0 +1,180 @@
+import RESP
+package import Rows
+
+/// Sets the value of a key if a condition holds.
+///
+/// It takes three words, so an existential holds it without an allocation. The rare options share one box.
+package struct SetString: WriteOperation {
+    package enum Condition: Hashable, Sendable {
+        case always
+        /// Redis `NX`.
+        case ifAbsent
+        /// Redis `XX`.
+        case ifPresent
+        /// Valkey `IFEQ`.
+        case ifEqual(Bytes)
+    }
+
+    private struct Options: Equatable {
+        var condition: Condition = .always
+        var returnsPrevious: Bool = false
+        var timeToLive: TimeToLive?
+    }
+
+    private indirect enum Box: Equatable { case options(Options) }
+
+    package var key: Key
+    package var value: Bytes
+    /// Nil if all options have their defaults.
+    private var box: Box?
+
+    package init(
+        key: Key = [], value: Bytes = [], condition: Condition = .always, returnsPrevious: Bool = false, timeToLive: TimeToLive? = nil
+    ) {
+        (self.key, self.value) = (key, value)
+        options = Options(condition: condition, returnsPrevious: returnsPrevious, timeToLive: timeToLive)
+    }
+
+    private var options: Options {
+        get { if case .options(let options)? = box { options } else { Options() } }
+        set { if newValue != options { box = newValue == Options() ? nil : .options(newValue) } }
+    }
+
+    package var condition: Condition { options.condition }
+    package var returnsPrevious: Bool { options.returnsPrevious }
+    /// Nil has the effect of `unlimited`, in a shorter entry that needs no time.
+    package var timeToLive: TimeToLive? { options.timeToLive }
+
+    package static let commands: [DataCommand] = [
+        DataCommand(
+            "set", arity: -3, .slowWrite, keys: .one(.readWrite, .access, .update, .variable), .string, since: "1.0.0",
+            "Sets the value of a key. The key is created if it doesn't exist.", parse: { try parse($0) }),
+        DataCommand(
+            "setnx", arity: 3, .fastWrite, keys: .one(.overwrite, .insert), .string, since: "1.0.0",
+            "Sets the value of a key only when the key doesn't exist."
+        ) { .write(SetString(key: try $0.key(1), value: try $0.value(2), condition: .ifAbsent), .oneOrZero) },
+        DataCommand(
+            "getset", arity: 3, .fastWrite, keys: .readsAndUpdates, .string, since: "1.0.0",
+            "Returns the previous value of a key after setting it to a new value."
+        ) { .write(SetString(key: try $0.key(1), value: try $0.value(2), returnsPrevious: true), previous) },
+        expiring("setex", .seconds, since: "2.0.0", "Sets the value of a key, which expires after so many seconds."),
+        expiring("psetex", .milliseconds, since: "2.6.0", "Sets the value of a key, which expires after so many milliseconds."),
+    ]
+
+    /// `SETEX key seconds value`
+    private static func expiring(_ name: String, _ unit: TimeUnit, since: String, _ summary: String) -> DataCommand {
+        DataCommand(name, arity: 4, .slowWrite, keys: .one(.overwrite, .update), .string, since: since, summary) {
+            let timeToLive = try $0.positiveTimeToLive(2, unit)
+            return .write(SetString(key: try $0.key(1), value: try $0.value(3), timeToLive: timeToLive), .okOrNull)
+        }
+    }
+
+    /// `SET key value [NX | XX | IFEQ comparison] [GET] [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | KEEPTTL]`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
+        let options = request.count == 3 ? Options() : try options(of: request)
+        var set = SetString(key: try request.key(1), value: try request.value(2))
+        set.options = options
+        return .write(set, options.returnsPrevious ? previous : .okOrNull)
+    }
+
+    private static func options(of request: CommandRequest) throws(RequestError) -> Options {
+        var (options, words) = (Options(), request.options(from: 3))
+        while words.hasMore {
+            if words.take("GET") {
+                options.returnsPrevious = true
+            } else if let timeToLive = words.take("KEEPTTL") ? .unchanged : try words.timeToLive() {
+                guard options.timeToLive == nil else { throw .syntax }
+                options.timeToLive = timeToLive
+            } else {
+                let condition = try Condition(&words)
+                // Repeating the same condition is no contradiction.
+                guard options.condition == .always || options.condition == condition else { throw .syntax }
+                options.condition = condition
+            }
+        }
+        return options
+    }
+
+    private static let previous: ReplyForm = ReplyForm { if case .set(_, let previous) = $0 { .string(previous) } else { nil } }
+
+    package var code: OperationCode { timeToLive == nil ? .kind(1, level: 1) : .kind(19, hasTime: true) }
+    package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
+    package var briefKey: Key? { key }
+
+    package mutating func operands(_ coder: inout OperandCoder) {
+        var options = options
+        coder.key(&key, options.returnsPrevious ? .readWrite : .write)
+        if var timeToLive = options.timeToLive {
+            coder.timeToLive(&timeToLive)
+            options.timeToLive = timeToLive
+        }
+        // The two lowest bits are the condition, and the next one asks for the previous value.
+        var (flags, expected): (UInt8, Bytes) =
+            switch options.condition {
+            case .always: (0, [])
+            case .ifAbsent: (1, [])
+            case .ifPresent: (2, [])
+            case .ifEqual(let expected): (3, expected)
+            }
+        if options.returnsPrevious { flags |= 4 }
+        coder.number(&flags)
+        coder.require(flags < 8, "the flags of a set")
+        if flags & 3 == 3 { coder.string(&expected) }
+        coder.string(&value)
+        guard flags != 0 || box != nil else { return }
+        options.condition = flags & 3 == 0 ? .always : flags & 3 == 1 ? .ifAbsent : flags & 3 == 2 ? .ifPresent : .ifEqual(expected)
+        options.returnsPrevious = flags & 4 != 0
+        self.options = options
+    }
+
+    /// Reads the row only if the condition or the client needs it.
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        let options = options
+        let previous = options.returnsPrevious ? try rows.value(of: key) : nil
+        let isApplied =
+            switch options.condition {
+            case .always: true
+            case .ifAbsent: try options.returnsPrevious ? previous == nil : rows.state(of: key) == nil
+            case .ifPresent: try options.returnsPrevious ? previous != nil : rows.state(of: key) != nil
+            case .ifEqual(let expected): try (options.returnsPrevious ? previous : rows.value(of: key)) == expected
+            }
+        if isApplied {
+            if let expiry = (options.timeToLive ?? .unlimited).expiry(at: rows.time) {
+                try rows.put(key, value, expiry: expiry, slot: context.slot)
+            } else {
+                _ = try rows.remove(key)
+            }
+        }
+        return .set(isApplied: isApplied, previous: previous)
+    }
+
+    package func events(for key: Key) -> [KeyEvent] {
+        switch timeToLive {
+        case nil, .unlimited, .unchanged: [.string("set")]
+        case .milliseconds, .until: [.string("set"), .generic("expire")]
+        }
+    }
+
+    package func text(_ quoted: Quoting) -> String {
+        let option =
+            switch condition {
+            case .always: ""
+            case .ifAbsent: " NX"
+            case .ifPresent: " XX"
+            case .ifEqual(let expected): " IFEQ \(quoted(expected))"
+            }
+        return "SET \(quoted(key)) \(quoted(value))\(option)\(returnsPrevious ? " GET" : "")\(timeToLive?.optionText ?? "")"
+    }
+}
+
+extension SetString.Condition {
+    /// `NX | XX | IFEQ comparison`
+    fileprivate init(_ words: inout CommandOptions) throws(RequestError) {
+        switch words.request.word(try words.next()) {
+        case "NX": self = .ifAbsent
+        case "XX": self = .ifPresent
+        case "IFEQ": self = .ifEqual(try words.value())
+        default: throw .syntax
+        }
+    }
+}

@@ -1,0 +1,155 @@
+import RESP
+package import Rows
+
+/// Returns the value of each key. A collection counts as absent.
+package struct GetStrings: ReadOperation, SplitsByShard {
+    package var keys: [Key]
+
+    package init(keys: [Key] = []) { self.keys = keys }
+
+    package static let commands: [DataCommand] = .single(
+        "mget", arity: -2, .fastRead, keys: .all(.readOnly, .access), .string, tips: [.askSeveralShards], since: "1.0.0",
+        complexity: "O(N)", "Returns the values of one or more keys; atomic within a shard."
+    ) { .read(GetStrings(keys: try $0.keys(from: 1)), .values) }
+
+    package static var answersEachKey: Bool { true }
+    package var code: OperationCode { .kind(2, level: 1) }
+
+    package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }
+
+    package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        var reads = SharedReads<Key, Bytes>()
+        return .values(
+            try keys.map { key in
+                do { return try reads.value(of: key, byteCount: \.count) { try rows.value(of: key) } } catch is WrongKind { return nil }
+            })
+    }
+}
+
+/// Returns the length of a value.
+struct GetLength: ReadOperation {
+    var key: Key = []
+
+    static let commands: [DataCommand] = .single(
+        "strlen", arity: 2, .fastRead, keys: .inspects, .string, since: "2.2.0", "Returns the length of a value."
+    ) { .read(GetLength(key: try $0.key(1)), .integer) }
+
+    var code: OperationCode { .kind(4, level: 1) }
+
+    mutating func operands(_ coder: inout OperandCoder) { coder.key(&key, .read) }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        .integer(Int64(try rows.length(of: key) ?? 0))
+    }
+}
+
+/// Returns a part of a value. Nil only if the key does not exist.
+struct GetRange: ReadOperation {
+    var key: Key = []
+    var range: ValueRange = ValueRange()
+
+    static let commands: [DataCommand] = [
+        command("getrange", since: "2.4.0", "Returns a part of a value."),
+        command("substr", since: "1.0.0", "Returns a part of a value. GETRANGE is the newer name."),
+    ]
+
+    private static func command(_ name: String, since: String, _ summary: String) -> DataCommand {
+        DataCommand(name, arity: 4, [.readonly], keys: .reads, .string, since: since, complexity: "O(N)", summary) {
+            .read(GetRange(key: try $0.key(1), range: try ValueRange($0, from: 2)), .valueOrEmpty)
+        }
+    }
+
+    var code: OperationCode { .kind(9) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        range.operands(&coder)
+        coder.require(!range.isInBits, "a part of a value in bits")
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        guard let value = try rows.value(of: key) else { return .value(nil) }
+        guard !range.isReversed, let positions = range.positions(byteCount: value.count) else { return .value([]) }
+        return .value(Bytes(value[positions]))
+    }
+}
+
+/// Finds the longest common subsequence of two values.
+struct CompareStrings: ReadOperation {
+    enum Wanted: UInt8 {
+        case text = 0
+        case length = 1
+        /// The length, and then for each common part its first and last position in both values, from the last part to the first.
+        case matches = 2
+    }
+
+    var key: Key = []
+    var other: Key = []
+    var wanted: Wanted = .text
+    /// Shorter matches are left out.
+    var lengthMin: Int64 = 0
+
+    static let commands: [DataCommand] = .single(
+        "lcs", arity: -3, [.readonly], keys: .run(1, 2, [.readOnly, .access]), .string, since: "7.0.0", complexity: "O(N*M)",
+        "Finds the longest common subsequence of two values of one shard."
+    ) { try parse($0) }
+
+    /// `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`
+    private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
+        var (isLength, isMatches, withLengths, lengthMin) = (false, false, false, Int64(0))
+        var options = request.options(from: 3)
+        while let word = options.word() {
+            switch word {
+            case "LEN": isLength = true
+            case "IDX": isMatches = true
+            case "WITHMATCHLEN": withLengths = true
+            case "MINMATCHLEN": lengthMin = try options.integer()
+            default: throw .syntax
+            }
+        }
+        guard !isLength || !isMatches else { throw RequestError("ERR If you want both the length and indexes, please just use IDX.") }
+        let (key, other) = (try request.key(1), try request.key(2))
+        if isMatches { return .read(Self(key: key, other: other, wanted: .matches, lengthMin: lengthMin), matches(withLengths)) }
+        return .read(Self(key: key, other: other, wanted: isLength ? .length : .text), isLength ? .integer : .valueOrEmpty)
+    }
+
+    private static func matches(_ withLengths: Bool) -> ReplyForm {
+        .integers { answer in
+            guard answer.count % 4 == 1 else { return nil }
+            let numbers = answer.map { $0 ?? 0 }
+            let matches = stride(from: 1, to: numbers.count, by: 4).map { index -> Reply in
+                let positions = numbers[index..<index + 4].map { Reply.integer($0) }
+                let length = Reply.integer(numbers[index + 1] &- numbers[index] &+ 1)
+                return .array([.array(Array(positions[..<2])), .array(Array(positions[2...]))] + (withLengths ? [length] : []))
+            }
+            return .map([.text("matches"), .array(matches), .text("len"), .integer(numbers[0])])
+        }
+    }
+
+    var code: OperationCode { .kind(13) }
+
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .read)
+        coder.key(&other, .read)
+        coder.choice(&wanted)
+        if wanted == .matches { coder.number(&lengthMin) }
+    }
+
+    func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        guard let common = CommonSubsequence(try rows.value(of: key) ?? [], try rows.value(of: other) ?? []) else {
+            return .failed(.comparisonTooLarge)
+        }
+        switch wanted {
+        case .text: return .value(common.text)
+        case .length: return .integer(Int64(common.length))
+        case .matches:
+            let matches = common.matches.filter { $0.one.count >= lengthMin }
+            let positions = matches.flatMap { [$0.one.lowerBound, $0.one.upperBound, $0.other.lowerBound, $0.other.upperBound] }
+            return .integers([Int64(common.length)] + positions.map { Int64($0) })
+        }
+    }
+}
+
+extension ReplyForm {
+    fileprivate static let valueOrEmpty: ReplyForm = .value { .bulk($0 ?? []) }
+}

@@ -1,0 +1,49 @@
+import RESP
+
+/// A part of a value, as `GETRANGE`, `BITCOUNT` and `BITPOS` name it. Both positions are included, and negative ones count from the end.
+struct ValueRange: Hashable, Sendable {
+    var from: Int64 = 0
+    /// Nil for the end of the value. `BITPOS` answers differently if the client names the last position itself.
+    var through: Int64?
+    var isInBits: Bool = false
+
+    /// Both positions count from the end, and are in the wrong order. `positions` does not always notice, since it moves positions before the
+    /// value to its start. Redis checks this for all of these commands but `BITPOS`.
+    var isReversed: Bool {
+        guard let through else { return false }
+        return from < 0 && through < 0 && from > through
+    }
+
+    /// The positions in a value of `byteCount` bytes, in this range's unit. Nil if there are none.
+    func positions(byteCount: Int) -> Range<Int>? {
+        let count = Int64(byteCount) * (isInBits ? 8 : 1)
+        let first = max(from < 0 ? from + count : from, 0)
+        let last = through.map { min(max($0 < 0 ? $0 + count : $0, 0), count - 1) } ?? count - 1
+        return first <= last ? Int(first)..<Int(last) + 1 : nil
+    }
+
+    func bits(byteCount: Int) -> Range<Int>? {
+        guard let positions = positions(byteCount: byteCount) else { return nil }
+        return isInBits ? positions : positions.lowerBound * 8..<positions.upperBound * 8
+    }
+}
+
+extension ValueRange {
+    /// `[start [end [BYTE | BIT]]]`
+    init(_ request: CommandRequest, from index: Int) throws(RequestError) {
+        var options = request.options(from: index)
+        self.init(from: options.hasMore ? try options.integer() : 0, through: options.hasMore ? try options.integer() : nil)
+        isInBits = options.take("BIT")
+        guard isInBits || !options.hasMore || options.take("BYTE") else { throw .syntax }
+    }
+
+    /// Flags as u8 (1 in bits, 2 has an end), the first position, and the last one if the range has an end.
+    mutating func operands(_ coder: inout OperandCoder) {
+        var (flags, last): (UInt8, Int64) = ((isInBits ? 1 : 0) | (through == nil ? 0 : 2), through ?? 0)
+        coder.number(&flags)
+        coder.require(flags < 4, "the flags of a range")
+        coder.number(&from)
+        if flags & 2 != 0 { coder.number(&last) }
+        (isInBits, through) = (flags & 1 != 0, flags & 2 != 0 ? last : nil)
+    }
+}

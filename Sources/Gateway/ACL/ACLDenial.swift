@@ -1,0 +1,33 @@
+import RESP
+
+/// The command, key or channel of a request that its user may not use.
+package enum ACLDenial: Hashable, Sendable {
+    case command(String)
+    case key([UInt8])
+    case channel([UInt8])
+
+    /// The answer of `ACL DRYRUN`, in Redis's words.
+    func explanation(for user: String) -> String {
+        switch self {
+        case .command(let name): "User \(user) has no permissions to run the '\(name)' command"
+        case .key(let key): "User \(user) has no permissions to access the '\(String(decoding: key, as: UTF8.self))' key"
+        case .channel(let name): "User \(user) has no permissions to access the '\(String(decoding: name, as: UTF8.self))' channel"
+        }
+    }
+
+    func error(for user: String) -> RequestError {
+        switch self {
+        case .command: RequestError("NOPERM \(explanation(for: user))")
+        case .key: RequestError("NOPERM No permissions to access a key")
+        case .channel: RequestError("NOPERM No permissions to access a channel")
+        }
+    }
+
+    var logged: (reason: ACLLog.Reason, object: String) {
+        switch self {
+        case .command(let name): (.command, name)
+        case .key(let key): (.key, String(decoding: key.prefix(128), as: UTF8.self))
+        case .channel(let name): (.channel, String(decoding: name.prefix(128), as: UTF8.self))
+        }
+    }
+}

@@ -1,0 +1,127 @@
+import Commands
+import RESP
+import Rows
+
+/// An ACL selector: which commands a user may use, with which keys and channels.
+struct ACLSelector: Hashable, Sendable {
+    struct KeyPattern: Hashable, Sendable {
+        let text: String
+        let glob: Glob
+        var use: KeyUse.Access
+
+        static let all: KeyPattern = KeyPattern(text: "*", glob: Glob(Array("*".utf8)), use: .readWrite)
+
+        var rule: String { (use == .readWrite ? "~" : use == .read ? "%R~" : "%W~") + text }
+    }
+
+    /// The commands that are allowed, and the rules that led to them, in order.
+    private var commands: Set<ObjectIdentifier> = []
+    private var commandRules = ["-@all"]
+    private var keys: [KeyPattern] = []
+    /// Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.
+    private(set) var allowsAllKeys = false
+    private var channels: [String] = []
+
+    static let everything: ACLSelector = ACLSelector(
+        commands: allCommands, commandRules: ["+@all"], keys: [.all], allowsAllKeys: true, channels: ["*"])
+
+    /// Commands, keys and channels in the form of Redis.
+    var commandText: String { commandRules.joined(separator: " ") }
+    var keyText: String { keys.map(\.rule).joined(separator: " ") }
+    var channelText: String { channels.map { "&" + $0 }.joined(separator: " ") }
+
+    var text: String {
+        // A list of channels says that it is complete.
+        let parts = [keyText, allowsAllChannels ? "" : "resetchannels", channelText, commandText]
+        return parts.filter { !$0.isEmpty }.joined(separator: " ")
+    }
+
+    private var allowsAllChannels: Bool { channels == ["*"] }
+    var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels }
+
+    // MARK: - Rules
+
+    /// `rule` is a word of `ACL SETUSER`.
+    mutating func apply(_ rule: String) throws(RuleProblem) {
+        let (word, rest) = (rule.lowercased(), String(rule.dropFirst()))
+        switch (word, rule.first) {
+        case ("allcommands", _), ("+@all", _): (commands, commandRules) = (Self.allCommands, ["+@all"])
+        case ("nocommands", _), ("-@all", _): (commands, commandRules) = ([], ["-@all"])
+        case ("allkeys", _): try allowKeys("*", .readWrite)
+        case ("resetkeys", _): (keys, allowsAllKeys) = ([], false)
+        case ("allchannels", _), ("&*", _): channels = ["*"]
+        case ("resetchannels", _): channels = []
+        case (_, "+"), (_, "-"): try allow(rest.lowercased(), rule.first == "+")
+        case (_, "~"): try allowKeys(rest, .readWrite)
+        case (_, "%"):
+            let uses: [String: KeyUse.Access] = ["R": .read, "W": .write, "RW": .readWrite, "WR": .readWrite]
+            guard let tilde = rest.firstIndex(of: "~"), let use = uses[rest[..<tilde].uppercased()] else {
+                throw RuleProblem("write %R~pattern, %W~pattern or %RW~pattern")
+            }
+            try allowKeys(String(rest[rest.index(after: tilde)...]), use)
+        case (_, "&"):
+            guard !allowsAllChannels else { throw RuleProblem("all channels are allowed already: begin with resetchannels") }
+            if !channels.contains(rest) { channels.append(rest) }
+        default: throw RuleProblem("there is no such rule")
+        }
+    }
+
+    /// `subject` is a command such as `get`, a subcommand such as `client|list`, or a category such as `@read`.
+    private mutating func allow(_ subject: String, _ isAllowed: Bool) throws(RuleProblem) {
+        let affected: [CommandSpecification]
+        if subject.hasPrefix("@"), let category = CommandDescription.Category(rawValue: String(subject.dropFirst())) {
+            affected = CommandTable.withSubcommands.filter { $0.categories.contains(category) }
+        } else {
+            guard let command = CommandTable.named(subject) else { throw RuleProblem("there is no such command or category") }
+            affected = [command] + command.subcommands
+        }
+        let identifiers = affected.map(ObjectIdentifier.init)
+        if isAllowed { commands.formUnion(identifiers) } else { commands.subtract(identifiers) }
+        commandRules.removeAll { $0.dropFirst() == subject || $0.dropFirst().hasPrefix(subject + "|") }
+        commandRules.append((isAllowed ? "+" : "-") + subject)
+    }
+
+    private mutating func allowKeys(_ pattern: String, _ use: KeyUse.Access) throws(RuleProblem) {
+        if pattern == "*", use == .readWrite {
+            (keys, allowsAllKeys) = ([.all], true)
+        } else if allowsAllKeys {
+            throw RuleProblem("all keys are allowed already: begin with resetkeys")
+        } else if let same = keys.firstIndex(where: { $0.text.utf8.elementsEqual(pattern.utf8) }) {
+            // As in Redis, rules for the same pattern add up, and those for patterns that only overlap do not.
+            keys[same].use.formUnion(use)
+        } else {
+            keys.append(KeyPattern(text: pattern, glob: Glob(Array(pattern.utf8)), use: use))
+        }
+    }
+
+    private static let allCommands = Set(CommandTable.withSubcommands.map(ObjectIdentifier.init))
+
+    // MARK: - Checks
+
+    /// Nil if the request is allowed.
+    func denial(of command: CommandSpecification, _ arguments: Arguments) -> ACLDenial? {
+        // These are how a connection begins and ends.
+        guard commands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth) else { return .command(command.name) }
+        if !allowsAllKeys {
+            let used = command.usedKeys(arguments)
+            if let denied = used.uses.first(where: { !allows($0.key, $0.access) }) { return .key(denied.key) }
+            if let pattern = used.patterns.first, !keys.contains(where: { $0.text == "*" && $0.use.contains(.read) }) {
+                return .key(pattern)
+            }
+        }
+        if !allowsAllChannels {
+            let (names, isPattern) = command.usedChannels(arguments)
+            for index in names where !allowsChannel(arguments.copy(index), isPattern: isPattern) { return .channel(arguments.copy(index)) }
+        }
+        return nil
+    }
+
+    func allows(_ key: [UInt8], _ use: KeyUse.Access) -> Bool {
+        keys.contains { $0.use.isSuperset(of: use) && $0.glob.matches(key) }
+    }
+
+    /// Only a pattern that is allowed itself can be subscribed to: no other one is certain to match nothing else.
+    private func allowsChannel(_ name: [UInt8], isPattern: Bool) -> Bool {
+        channels.contains { isPattern ? Array($0.utf8) == name : Glob(Array($0.utf8)).matches(name) }
+    }
+}

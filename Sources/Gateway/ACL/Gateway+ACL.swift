@@ -1,0 +1,107 @@
+import Commands
+import Loops
+import NIOCore
+import RESP
+import Scripting
+import Synchronization
+
+extension Gateway {
+    /// Replaces the users. Connected clients continue under the new rules. A client is disconnected if its user is gone or off, or may no
+    /// longer get the messages that it has asked for.
+    package func use(_ users: Users) {
+        let log = NIOLoopBound<(ACLDenial, String) -> Void>(
+            { [weak self] in self?.refused($0.logged.reason, $0.logged.object, nil, user: $1, in: .script) }, eventLoop: eventLoop)
+        scripts.engine?.use(users) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
+        onEveryLoop { $0.follow(users) }
+    }
+
+    private func follow(_ users: Users) {
+        self.users = users
+        for handler in connections {
+            guard let client = handler.client else { continue }
+            let former = client.user
+            if client.hasAuthenticated, let name = former?.name {
+                client.user = users[name].flatMap { $0.isOn ? $0 : nil }
+                if client.user == nil {
+                    handler.revoke()
+                    continue
+                }
+            } else {
+                client.user = users.unnamed
+            }
+            guard client.user?.selectors != former?.selectors else { continue }
+            if mayListen(client) {
+                trackedUserChanged(client)
+                handler.checkWaitingRequests()
+            } else {
+                handler.revoke()
+            }
+        }
+    }
+
+    /// Checks a password, and logs a failure.
+    func authenticate(_ client: ClientState, as name: String, password: UnsafeRawBufferPointer, by command: String) throws(RequestError)
+        -> User
+    {
+        if let user = users[name], user.accepts(password) { return user }
+        refused(.authentication, command, client, user: String(name.prefix(128)), in: .alone)
+        throw RequestError("WRONGPASS invalid username-password pair or user is disabled.")
+    }
+
+    func logIn(_ client: ClientState, as user: User) {
+        let isOther = client.user !== user
+        client.user = user
+        if isOther { trackedUserChanged(client) }
+        // While no users are defined any password is accepted. It must not count once there are some.
+        client.hasAuthenticated = !users.isOpen
+    }
+
+    /// Whether the client could still send the commands by which it gets messages.
+    private func mayListen(_ client: ClientState) -> Bool {
+        var requests: [[[UInt8]]] = []
+        for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.names.subscribed.utf8), $0] } }
+        if shared.clients.withLock({ $0.monitors.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }
+        if client.tracking != nil { requests.append(["client", "tracking", "on"].map { Array($0.utf8) }) }
+        return requests.allSatisfy { refusal(of: CopiedArguments($0), from: client, in: .alone) == nil }
+    }
+
+    /// Nil if the client's user may do this. A refusal is counted and logged.
+    func refusal(of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.Context)
+        -> RequestError?
+    {
+        guard let user = client.user else { return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH Authentication required.") }
+        guard let denial = user.denial(of: command, arguments) else { return nil }
+        let (reason, object) = denial.logged
+        refused(reason, object, client, in: context)
+        return denial.error(for: user.name)
+    }
+
+    /// The same for a request that was accepted earlier.
+    func refusal(of request: CopiedArguments, from client: ClientState, in context: ACLLog.Context) -> RequestError? {
+        request.with { arguments in
+            (try? CommandTable.command(of: arguments)).flatMap { refusal(of: $0, arguments, from: client, in: context) }
+        }
+    }
+
+    /// The same for `EXEC`.
+    func refusal(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
+        for request in transaction.sentRequests {
+            guard let refusal = refusal(of: request, from: client, in: .transaction) else { continue }
+            client.unwatch()
+            return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")
+        }
+        return nil
+    }
+
+    /// The client of a script is not known where the script runs.
+    func refused(_ reason: ACLLog.Reason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.Context) {
+        switch reason {
+        case .authentication: counters.refusedAuthentications += 1
+        case .command: counters.refusedCommands += 1
+        case .key: counters.refusedKeys += 1
+        case .channel: counters.refusedChannels += 1
+        }
+        let (name, line) = (user ?? client?.user?.name ?? "default", client?.line(at: eventLoop.now) ?? "")
+        shared.aclLog.withLock { $0.add(reason, context, object, user: name, client: line, at: eventLoop.now) }
+    }
+}

@@ -1,0 +1,120 @@
+import Crypto
+import RESP
+
+/// An ACL user. It is immutable: a change of the rules makes a new one.
+package final class User: Sendable {
+    let name: String
+    /// A user that is off can't log in.
+    let isOn: Bool
+    /// Any password is accepted.
+    let hasNoPassword: Bool
+    /// SHA-256, in hexadecimal digits, in the order of the rules.
+    let passwords: [String]
+    /// One selector has to allow the whole request. The first one is the root selector, which always exists.
+    let selectors: [ACLSelector]
+    let isUnrestricted: Bool
+
+    init(_ definition: UserDefinition) {
+        name = definition.name
+        isOn = definition.isOn
+        hasNoPassword = definition.hasNoPassword
+        passwords = definition.passwords
+        selectors = [definition.root] + definition.selectors
+        isUnrestricted = definition.root.isUnrestricted
+    }
+
+    func accepts(_ password: UnsafeRawBufferPointer) -> Bool {
+        isOn && (hasNoPassword || passwords.contains(Self.hash(password)))
+    }
+
+    static func hash(_ password: UnsafeRawBufferPointer) -> String {
+        SHA256.hash(data: password).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
+    }
+
+    /// Nil if the request is allowed.
+    func denial(of command: CommandSpecification, _ arguments: Arguments) -> ACLDenial? {
+        guard !isUnrestricted else { return nil }
+        var denials: [ACLDenial] = []
+        for selector in selectors {
+            guard let denial = selector.denial(of: command, arguments) else { return nil }
+            denials.append(denial)
+        }
+        // If a selector allows the command, the error names the denied key or channel.
+        return denials.first { if case .command = $0 { false } else { true } } ?? denials[0]
+    }
+
+    var flags: [String] { [isOn ? "on" : "off"] + (hasNoPassword ? ["nopass"] : []) }
+    var mayUseAllKeys: Bool { selectors.contains(where: \.allowsAllKeys) }
+
+    /// Whether some command may name the key.
+    func mayUse(_ key: [UInt8]) -> Bool { selectors.contains { $0.allows(key, []) } }
+
+    /// The user as Redis writes one into its files.
+    var text: String {
+        let further = selectors.dropFirst().map { "(\($0.text))" }
+        return (["user", name] + flags + passwords.map { "#" + $0 } + [selectors[0].text] + further).joined(separator: " ")
+    }
+}
+
+/// A user while its rules are being read.
+struct UserDefinition {
+    let name: String
+    var isOn = false
+    var hasNoPassword = false
+    var passwords: [String] = []
+    var root = ACLSelector()
+    var selectors: [ACLSelector] = []
+
+    init(name: String) { self.name = name }
+
+    /// `rule` is a word of `ACL SETUSER`, or a selector in parentheses.
+    mutating func apply(_ rule: String) throws(RuleProblem) {
+        switch rule.lowercased() {
+        case "on": isOn = true
+        case "off": isOn = false
+        case "nopass": (hasNoPassword, passwords) = (true, [])
+        case "resetpass": (hasNoPassword, passwords) = (false, [])
+        case "clearselectors": selectors = []
+        case "reset": self = UserDefinition(name: name)
+        // Redis asks by these whether it shall check what `RESTORE` gets. Here that is always checked.
+        case "sanitize-payload", "skip-sanitize-payload": break
+        default:
+            if rule.hasPrefix("(") {
+                guard rule.hasSuffix(")") else { throw RuleProblem("a selector ends with ')'") }
+                var selector = ACLSelector()
+                for word in rule.dropFirst().dropLast().split(separator: " ") { try selector.apply(String(word)) }
+                selectors.append(selector)
+            } else if try !applyPassword(rule) {
+                try root.apply(rule)
+            }
+        }
+    }
+
+    /// Returns false if the rule is not about passwords.
+    private mutating func applyPassword(_ rule: String) throws(RuleProblem) -> Bool {
+        let rest = String(rule.dropFirst())
+        switch rule.first {
+        case ">", "<":
+            let hash = Array(rest.utf8).withUnsafeBytes(User.hash)
+            change(hash, adds: rule.first == ">")
+        case "#", "!":
+            guard rest.utf8.count == 64, rest.allSatisfy({ "0123456789abcdef".contains($0) }) else {
+                throw RuleProblem("a password's hash has 64 digits, 0 to 9 and a to f: SHA-256")
+            }
+            change(rest, adds: rule.first == "#")
+        default: return false
+        }
+        return true
+    }
+
+    private mutating func change(_ hash: String, adds: Bool) {
+        passwords.removeAll { $0 == hash }
+        if adds { (hasNoPassword, passwords) = (false, passwords + [hash]) }
+    }
+}
+
+/// What is wrong with a rule.
+struct RuleProblem: Error, Hashable {
+    let text: String
+    init(_ text: String) { self.text = text }
+}

@@ -1,0 +1,87 @@
+import Commands
+import RESP
+import Routing
+import Rows
+import ShardState
+
+/// What the gateway has to do for a request.
+enum Action {
+    case query(ServiceRequest, ReplyForm)
+    case mutation(Mutation, ReplyForm)
+    case blocked(BlockedRequest)
+    /// Remembers which command wrote these keys last.
+    case watch([[UInt8]])
+    case execute(QueuedTransaction)
+    case subscription(Gateway.SubscriptionChange, SubscriptionKind)
+    case publish(Publication)
+    /// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
+    case procedure([Bytes], keys: [Key])
+    /// Keeps the source if it can be compiled.
+    case loadScript([UInt8])
+    /// Defines functions.
+    case loadLibrary([UInt8], replaces: Bool)
+    /// Collects all keys, page after page.
+    case keys(pattern: [UInt8], Database)
+    case administration(AdministrationRequest)
+    case reply(Reply)
+    case gathered(GatheredReply, isLast: Bool)
+    /// Comes after the replies to all earlier commands.
+    case acknowledged(Reply)
+    /// Sends the reply, then closes the connection.
+    case lastReply(Reply)
+    /// Closes the connection without an answer.
+    case hangUp
+
+    init(_ command: Command, _ form: ReplyForm) {
+        if case .mutation(let mutation) = command { self = .mutation(mutation, form) } else { self = .query(.command(command), form) }
+    }
+
+    /// With `isLocal`, a read is answered from this datacenter's own table.
+    init(_ parsed: ParsedCommand, isLocal: Bool) {
+        func query(_ query: Query) -> ServiceRequest { isLocal ? .localQuery(query) : .command(.query(query)) }
+        switch parsed {
+        case .get(let key): self = .query(query(.get(key: key)), .value)
+        case .read(let read, let form): self = .query(query(.read(read)), form)
+        case .write(let write, let form): self = .mutation(.write(write), form)
+        case .blocking(let inner, let blocking):
+            self =
+                inner.command.map { .blocked(BlockedRequest(command: $0, form: $1, blocking: blocking)) } ?? Action(inner, isLocal: isLocal)
+        case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
+            self = .query(.scan(cursor: cursor, count: count, pattern: pattern, isLocal: isLocal, kind: kind, in: database), form)
+        case .keyspace(.keys(let pattern), let database, _): self = .keys(pattern: pattern, database)
+        case .keyspace(.count, let database, let form): self = .query(.count(isLocal: isLocal, in: database), form)
+        case .keyspace(.randomKey, let database, let form): self = .query(.randomKey(isLocal: isLocal, in: database), form)
+        case .reply(let reply): self = .reply(reply)
+        }
+    }
+
+    static func error(_ text: String) -> Action { .reply(.error(text)) }
+
+    var mayWrite: Bool {
+        switch self {
+        case .mutation, .blocked, .execute, .procedure, .publish, .loadLibrary: true
+        default: false
+        }
+    }
+
+    var concernsKeys: Bool {
+        switch self {
+        case .query, .watch, .keys, .acknowledged: true
+        default: mayWrite
+        }
+    }
+
+    /// Whether the gateway knows the answer without a shard.
+    var isAnswered: Bool {
+        switch self {
+        case .reply, .gathered, .lastReply, .hangUp, .acknowledged, .publish, .subscription: true
+        default: false
+        }
+    }
+
+    /// A blocking command answers at once, as it does in a transaction.
+    var withoutWaiting: Action {
+        guard case .blocked(let request) = self else { return self }
+        return Action(request.command, request.form)
+    }
+}

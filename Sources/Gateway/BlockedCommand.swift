@@ -1,0 +1,179 @@
+import Commands
+import NIOCore
+import RESP
+import Replica
+import Routing
+import Rows
+import ShardState
+
+/// A command that blocks until there is something to take, such as `BLPOP`.
+struct BlockedRequest {
+    /// What the command does without waiting.
+    let command: Command
+    let form: ReplyForm
+    let blocking: Blocking
+
+    /// After a timeout, every blocking command answers with a null array.
+    var formAfterWaiting: ReplyForm { ReplyForm { [form] in $0 == BlockedCommand.nothing ? .nullArray : form.reply(to: $0) } }
+}
+
+/// Carries out a blocking command. It waits until the shard's leader says that there is something for this client, and then sends the command
+/// itself. If another client was faster, it waits again, and keeps its position in the leader's queue.
+///
+/// The leader's silence does not mean that there is nothing: its answer may be on the way. So the timeout alone never ends the command. It answers
+/// null only after a read, or the command itself, has found nothing.
+final class BlockedCommand {
+    fileprivate static let nothing: Outcome = .items([])
+    /// How long a client that has timed out waits for an element that is there. The leader may have given it to a client that came earlier.
+    private static let graceTime: TimeAmount = .milliseconds(250)
+
+    private let gateway: Gateway
+    private let timeoutMilliseconds: Int64
+    private let completion: (Result<ServiceReply, RequestError>) -> Void
+    private var command: Command
+    private var wait: AwaitElements
+    private var deadline: Scheduled<Void>?
+    /// The command itself is under way. What it answers counts, even after the timeout.
+    private var isPerforming: Bool = false
+    /// The leader has the client in its queue.
+    private var isQueued: Bool = false
+    private var isOver: Bool = false
+    private var hasTimedOut: Bool = false
+    private var hasLeft: Bool = false
+    /// The last IDs of `XREAD` are not known yet.
+    private var isResolving: Bool = false
+    /// The ACLs no longer allow the command.
+    private var refusal: RequestError?
+
+    var keys: [Key] { wait.keys }
+    /// Such a client is also served when there is no such key, with an error.
+    var awaitsGroup: Bool { if case .groupEntries = wait.awaited { true } else { false } }
+
+    /// `completion` is called once, unless the client leaves before.
+    init(_ request: BlockedRequest, gateway: Gateway, completion: @escaping (Result<ServiceReply, RequestError>) -> Void) {
+        self.gateway = gateway
+        self.completion = completion
+        command = request.command
+        timeoutMilliseconds = request.blocking.timeoutMilliseconds
+        wait = AwaitElements(request.blocking, arrival: gateway.arrival(at: Int64(clamping: gateway.wallClockMicroseconds())))
+    }
+
+    func begin() {
+        // No timer of the event loop takes more.
+        if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
+            deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
+                hasTimedOut = true
+                if !isPerforming, !isResolving { checkAfterTimeout() }
+            }
+        }
+        if case .entries(let ids) = wait.awaited, ids.contains(.last) { resolve(ids) } else { enqueue() }
+    }
+
+    /// `$` means the last ID as of now, and not as of the moment at which there is something to read.
+    private func resolve(_ ids: [StreamID]) {
+        let read = StreamLastIDs(keys: wait.keys)
+        isResolving = true
+        gateway.service.execute(.command(.query(.read(read)))) { [self] reply in
+            isResolving = false
+            guard case .outcome(let outcome) = reply, let last = read.ids(in: outcome) else { return end(with: reply) }
+            func resolved(_ ids: [StreamID]) -> [StreamID] { zip(ids, last).map { $0 == .last ? $1 : $0 } }
+            wait.awaited = .entries(resolved(ids))
+            if var read = command.operation as? StreamRead {
+                read.ids = resolved(read.ids)
+                command = .query(.read(read))
+            }
+            enqueue()
+            if hasTimedOut { checkAfterTimeout() }
+        }
+    }
+
+    private func enqueue() {
+        guard !isOver else { return }
+        isQueued = true
+        gateway.service.execute(.command(.query(.read(wait)))) { [self] reply in
+            guard !isOver else { return }
+            isQueued = false
+            guard !isPerforming else { return }
+            switch reply {
+            case .outcome(.integer(0)):
+                wait.hasWaited = true
+                enqueue()
+            case .outcome(.integer): perform()
+            default: end(with: reply)
+            }
+        }
+    }
+
+    /// Reads how much there is. Within a transaction the leader answers that at once.
+    private func checkAfterTimeout() {
+        guard !isOver else { return }
+        var waited = wait
+        waited.hasWaited = true
+        let question = Transaction(conditions: [], commands: [.query(.read(waited)), .query(.read(wait))])
+        gateway.service.execute(.command(.query(.transaction(question)))) { [self] reply in
+            guard !isOver, !isPerforming else { return }
+            guard case .outcome(.transaction(let outcomes?)) = reply, case .integers(let counts)? = outcomes.first else {
+                return end(with: reply)
+            }
+            let hasElements = counts.contains { $0 != 0 }
+            // Another kind of value is an error only if it was there when the client came. The leader's answer says so, and may be on the way.
+            guard hasElements || outcomes.last != outcomes.first else { return end(with: .outcome(Self.nothing)) }
+            deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceTime) { [self] in
+                if hasElements { perform() } else if !isPerforming { end(with: .outcome(Self.nothing)) }
+            }
+        }
+    }
+
+    private func perform() {
+        guard !isOver, !isPerforming else { return }
+        isPerforming = true
+        gateway.service.execute(.command(command)) { [self] reply in
+            isPerforming = false
+            if hasLeft { return giveBack(reply) }
+            guard reply == .outcome(Self.nothing) || reply == .outcome(.value(nil)) else { return end(with: reply) }
+            if let refusal { return end(with: .failure(refusal)) }
+            if hasTimedOut { end(with: .outcome(Self.nothing)) } else { enqueue() }
+        }
+    }
+
+    private func end(with reply: ServiceReply) { end(with: .success(reply)) }
+
+    private func end(with result: Result<ServiceReply, RequestError>) {
+        guard !isOver else { return }
+        stopWaiting()
+        completion(result)
+    }
+
+    private func stopWaiting() {
+        isOver = true
+        deadline?.cancel()
+        guard isQueued else { return }
+        isQueued = false
+        gateway.service.execute(.command(.query(.read(StopAwaiting(keys: wait.keys, arrival: wait.arrival))))) { _ in }
+    }
+
+    /// `CLIENT UNBLOCK`. False if the command itself is under way already.
+    func unblock(withError: Bool) -> Bool {
+        guard !isOver, !isPerforming else { return false }
+        end(with: withError ? .failure(RequestError("UNBLOCKED client unblocked via CLIENT UNBLOCK")) : .success(.outcome(Self.nothing)))
+        return true
+    }
+
+    /// Ends the wait with an error. A command that is under way was allowed when it was sent, so the client gets what that has taken.
+    func refuse(_ error: RequestError) {
+        refusal = error
+        if !isPerforming { end(with: .failure(error)) }
+    }
+
+    /// The connection has ended.
+    func clientHasLeft() {
+        hasLeft = true
+        stopWaiting()
+    }
+
+    /// Puts back what was taken for a client that has disconnected.
+    private func giveBack(_ reply: ServiceReply) {
+        guard case .mutation(.write(let pop)) = command, case .outcome(let outcome) = reply, let push = pop.undoing(outcome) else { return }
+        gateway.service.execute(.command(.mutation(.write(push)))) { _ in }
+    }
+}

@@ -1,0 +1,123 @@
+import Commands
+import NIOCore
+import RESP
+import Synchronization
+
+/// `AUTH` and `ACL`.
+enum ACLCommands {
+    static let all: [CommandSpecification] = [
+        CommandSpecification(
+            "auth", arity: -2, .handshake, .connection, since: "1.0.0", "Authenticates the connection: the one user has no password.",
+            handler: authenticate),
+        CommandSpecification(
+            container: "acl", .server, since: "6.0.0", "A container for commands about users and rights.", subcommands),
+    ]
+
+    private static let subcommands: [CommandSpecification] = [
+        // `ACL CAT [category]`
+        CommandSpecification(
+            "acl|cat", arity: -2, .anytime, .server, since: "6.0.0", "Lists the categories of commands, or the commands of one."
+        ) { arguments, _, _ in
+            guard arguments.count <= 3 else { throw RequestError.wrongArity("acl|cat") }
+            guard arguments.count == 3 else { return .reply(.array(CommandDescription.Category.allCases.map { .text($0.rawValue) })) }
+            guard let category = CommandDescription.Category(rawValue: arguments.text(2).lowercased()) else {
+                throw RequestError("ERR Unknown category '\(arguments.prefix(2))'")
+            }
+            return .reply(.array(CommandTable.withSubcommands.filter { $0.categories.contains(category) }.map { .text($0.name) }))
+        },
+        refused("acl|deluser"),
+        // `ACL DRYRUN user command argument …`
+        CommandSpecification(
+            "acl|dryrun", arity: -4, .administrative, .server, since: "7.0.0", "Says whether a user may do something, without doing it."
+        ) { arguments, _, gateway in
+            guard let user = gateway.users[arguments.text(2)] else { throw RequestError("ERR User '\(arguments.prefix(2))' not found") }
+            let request = arguments.dropFirst(3)
+            guard let command = try CommandTable.command(of: request) else {
+                throw RequestError("ERR Command '\(arguments.prefix(3))' not found")
+            }
+            return .reply(user.denial(of: command, request).map { .text($0.explanation(for: user.name)) } ?? .ok)
+        },
+        // `ACL GENPASS [bits]`
+        CommandSpecification(
+            "acl|genpass", arity: -2, .anytime, .server, since: "6.0.0", "Makes a random password."
+        ) { arguments, _, _ in
+            guard arguments.count <= 3 else { throw RequestError.wrongArity("acl|genpass") }
+            let bitCount = arguments.count == 3 ? try arguments.number(at: 2) : 256
+            guard 1...4096 ~= bitCount else {
+                throw RequestError(
+                    "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
+            }
+            return .reply(.text((0..<(bitCount + 3) / 4).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()))
+        },
+        CommandSpecification(
+            "acl|getuser", arity: 3, .administrative, .server, since: "6.0.0", "Describes one user."
+        ) { arguments, _, gateway in .reply(gateway.users[arguments.text(2)].map(description) ?? .null) },
+        .help("acl", .server, since: "6.0.0"),
+        CommandSpecification(
+            "acl|list", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users with their rules."
+        ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.text) })) },
+        CommandSpecification(
+            "acl|log", arity: -2, .administrative, .server, since: "6.0.0", "Lists what this node has refused lately.", handler: log),
+        refused("acl|setuser"),
+        CommandSpecification(
+            "acl|users", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users' names."
+        ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.name) })) },
+        CommandSpecification(
+            "acl|whoami", arity: 2, .anytime, .server, since: "6.0.0", "Returns the connection's user."
+        ) { _, client, _ in .reply(.text(client.user?.name ?? "default")) },
+    ]
+
+    private static func refused(_ name: String) -> CommandSpecification {
+        CommandSpecification(name, arity: -3, .administrative, .server, since: "6.0.0", "Refused: users are defined in the cluster file.") {
+            _, _, _ in .error("ERR users are defined in the cluster file, the same for all nodes: change them there")
+        }
+    }
+
+    /// `AUTH [user] password`. Without defined users, `AUTH default password` succeeds with any password, as in Redis. Without the name, the
+    /// client gets the error that libraries look for.
+    private static func authenticate(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+        guard arguments.count <= 3 else { throw .syntax }
+        guard arguments.count == 3 || gateway.users["default"]?.hasNoPassword != true else {
+            throw RequestError(
+                "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
+            )
+        }
+        let name = arguments.count == 3 ? arguments.text(1) : "default"
+        gateway.logIn(client, as: try gateway.authenticate(client, as: name, password: arguments[arguments.count - 1], by: "AUTH"))
+        return .reply(.ok)
+    }
+
+    private static func description(of user: User) -> Reply {
+        func fields(_ selector: ACLSelector) -> [Reply] {
+            ["commands", selector.commandText, "keys", selector.keyText, "channels", selector.channelText].map(Reply.text)
+        }
+        let login: [Reply] = [.text("flags"), .set(user.flags.map(Reply.text)), .text("passwords"), .array(user.passwords.map(Reply.text))]
+        let further = Reply.array(user.selectors.dropFirst().map { .map(fields($0)) })
+        return .map(login + fields(user.selectors[0]) + [.text("selectors"), further])
+    }
+
+    /// `ACL LOG [count | RESET]`
+    private static func log(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+        guard arguments.count <= 3 else { throw .wrongArity("acl|log") }
+        if arguments.count == 3, arguments.isWord(2, "RESET") {
+            gateway.shared.aclLog.withLock { $0.removeAll() }
+            return .reply(.ok)
+        }
+        let count = arguments.count == 3 ? try arguments.number(at: 2) : 10
+        let entries = gateway.shared.aclLog.withLock { $0.entries }
+        let now = gateway.eventLoop.now
+        let wallClock = Int64(clamping: gateway.wallClockMicroseconds() / 1000)
+        let time = { (instant: NIODeadline) in Reply.integer(wallClock - (now - instant).nanoseconds / 1_000_000) }
+        let items = entries.prefix(Int(clamping: max(0, count))).map { entry in
+            Reply.map([
+                .text("count"), .integer(Int64(entry.count)), .text("reason"), .text(entry.reason.rawValue),
+                .text("context"), .text(entry.context.rawValue), .text("object"), .text(entry.object),
+                .text("username"), .text(entry.user),
+                .text("age-seconds"), .text(String(Double((now - entry.updatedAt).nanoseconds / 1_000_000) / 1000)),
+                .text("client-info"), .text(entry.client), .text("entry-id"), .integer(Int64(entry.id)),
+                .text("timestamp-created"), time(entry.begunAt), .text("timestamp-last-updated"), time(entry.updatedAt),
+            ])
+        }
+        return .reply(.array(items))
+    }
+}

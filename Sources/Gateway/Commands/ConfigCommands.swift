@@ -1,0 +1,110 @@
+import Commands
+import Loops
+import Paxos
+import RESP
+import Rows
+import Sharding
+import Synchronization
+
+/// `CONFIG`. The settings of the cluster file must be the same on all nodes, so they can only be read here.
+enum ConfigCommands {
+    static let container: CommandSpecification = CommandSpecification(
+        container: "config", .server, since: "2.0.0", "A container for settings commands.", subcommands)
+
+    private static let subcommands: [CommandSpecification] = [
+        CommandSpecification(
+            "config|get", arity: -3, .administrative, .server, since: "2.0.0", complexity: "O(N)",
+            "Returns the values of settings; they are set in the cluster file."
+        ) { arguments, _, gateway in
+            let patterns = (2..<arguments.count).map { Glob(Array(arguments.text($0).lowercased().utf8)) }
+            let found = parameters(of: gateway).filter { name, _ in patterns.contains { $0.matches(Array(name.utf8)) } }
+            return .reply(.map(found.flatMap { name, value -> [Reply] in [.text(name), .text(value)] }))
+        },
+        .help("config", .server),
+        CommandSpecification(
+            "config|resetstat", arity: 2, .administrative, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0",
+            "Sets the node's totals in INFO and its metrics of commands to 0."
+        ) { _, _, gateway in
+            gateway.onEveryLoop { gateway in
+                gateway.counters = GatewayCounters()
+                gateway.clock.resetTimes()
+            }
+            return .reply(.ok)
+        },
+        CommandSpecification(
+            "config|set", arity: -4, .administrative, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0", complexity: "O(N)",
+            "Changes maxclients of this node; the other settings are those of the cluster file."
+        ) { arguments, _, gateway in
+            guard arguments.count.isMultiple(of: 2) else { throw RequestError.wrongArity("config|set") }
+            try gateway.shared.options.withLock { (options) throws(RequestError) in options = try changed(options, by: arguments, gateway) }
+            gateway.sharedStateChanged()
+            let options = gateway.options
+            gateway.shared.slowLog.withLock { $0.shorten(to: options.slowLog.length) }
+            gateway.withClients { $0.invalidate($0.tracking.surplus(over: options.trackedKeysMax)) }
+            return .reply(.ok)
+        },
+    ]
+
+    /// Ascending by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` describe this store's behaviour in Redis's terms.
+    private static func parameters(of gateway: Gateway) -> [(String, String)] {
+        let settings = gateway.settings
+        return [
+            ("appendonly", "yes"),
+            ("databases", String(Database.count)),
+            ("key-bytes", String(settings.keyBytesMax)),
+            ("maxclients", String(gateway.options.clientsMax)),
+            ("maxmemory", "0"),
+            ("maxmemory-policy", "noeviction"),
+            ("notify-keyspace-events", gateway.options.keyspaceEvents.text),
+            ("port", String(gateway.address.port)),
+            ("proto-max-bulk-len", String(gateway.limits.request.requestBytesMax)),
+            ("reads", settings.reads.rawValue),
+            ("request-timeout", String(settings.requestTimeout.nanoseconds / 1_000_000)),
+            ("save", ""),
+            ("slowlog-log-slower-than", String(gateway.options.slowLog.thresholdMicroseconds ?? -1)),
+            ("slowlog-max-len", String(gateway.options.slowLog.length)),
+            ("staleness", String(settings.stalenessMax.nanoseconds / 1_000_000)),
+            ("timeout", "0"),
+            ("tracking-table-max-keys", String(gateway.options.trackedKeysMax)),
+            ("transport", settings.transport.rawValue),
+            ("value-bytes", String(settings.valueBytesMax)),
+        ] + gateway.options.encodings.parameters
+    }
+
+    private static func changed(_ options: SharedGateway.Options, by arguments: Arguments, _ gateway: Gateway) throws(RequestError)
+        -> SharedGateway.Options
+    {
+        let current = Dictionary(parameters(of: gateway), uniquingKeysWith: { $1 })
+        var (options, names) = (options, Set<String>())
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
+            guard let present = current[name] else {
+                throw RequestError("ERR Unknown option or number of arguments for CONFIG SET - '\(arguments.prefix(index))'")
+            }
+            let failed = "ERR CONFIG SET failed (possibly related to argument '\(name)') - "
+            guard names.insert(name).inserted else { throw RequestError(failed + "duplicate parameter") }
+            func number(in range: ClosedRange<Int>) throws(RequestError) -> Int {
+                if let number = arguments.integer(index + 1), range ~= Int(number) { return Int(number) }
+                throw RequestError(failed + "argument must be between \(range.lowerBound) and \(range.upperBound) inclusive")
+            }
+            switch name {
+            case "maxclients": options.clientsMax = try number(in: 1...gateway.limits.clientsMax)
+            case "tracking-table-max-keys": options.trackedKeysMax = try number(in: 0...Int.max)
+            case "slowlog-max-len": options.slowLog.length = try number(in: 0...SlowLog.lengthMax)
+            case "slowlog-log-slower-than":
+                let threshold = try number(in: -1...Int.max / 1000)
+                options.slowLog.thresholdMicroseconds = threshold < 0 ? nil : Int64(threshold)
+            case "notify-keyspace-events":
+                guard let events = KeyspaceEvents(value) else {
+                    throw RequestError(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+                }
+                options.keyspaceEvents = events
+            default:
+                guard options.encodings.set(name, arguments.integer(index + 1)) || value == present else {
+                    throw RequestError(failed + "it can't be changed at run time; it is '\(present)'")
+                }
+            }
+        }
+        return options
+    }
+}

@@ -1,0 +1,129 @@
+import Commands
+import RESP
+import Routing
+import Rows
+import Scripting
+
+/// Commands about the connection itself.
+enum ConnectionCommands {
+    static let all: [CommandSpecification] = [
+        CommandSpecification(
+            "echo", arity: 2, .quick, .connection, since: "1.0.0", "Returns the given string.",
+            scriptRole: .reply({ arguments, _ in echo(arguments) }), prepare: { arguments, _, _ in .reply(echo(arguments)) }
+        ) { arguments, _, _ in .reply(echo(arguments)) },
+        CommandSpecification(
+            "hello", arity: -1, .handshake, .connection, since: "6.0.0", "Handshakes with the node: protocol version and name.",
+            handler: hello),
+        CommandSpecification(
+            "ping", arity: -1, [.fast], .connection, tips: [.askAllShards, .allSucceed], since: "1.0.0",
+            "Returns the node's liveliness response.", traits: .servesSubscribers,
+            scriptRole: .reply({ arguments, _ in pong(arguments) }),
+            prepare: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pong(arguments)) : nil }
+        ) { arguments, client, _ in
+            guard arguments.count <= 2 else { throw RequestError.wrongArity("ping") }
+            // A subscriber would take any other reply for a message.
+            if client.version == .resp2, client.isSubscriber {
+                return .reply(.array([.text("pong"), .bulk(arguments.count == 2 ? arguments.copy(1) : [])]))
+            }
+            return .reply(pong(arguments))
+        },
+        CommandSpecification(
+            "quit", arity: -1, .handshake, .connection, since: "1.0.0", "Closes the connection once all replies have gone out.",
+            traits: [.isNeverQueued, .servesSubscribers]
+        ) { _, _, _ in .lastReply(.ok) },
+        CommandSpecification(
+            "readonly", arity: 1, .quick, .cluster, categories: [.connection], since: "3.0.0",
+            "Lets this connection's queries be answered by the node's own datacenter, with bounded staleness."
+        ) { _, client, _ in readLocally(true, client) },
+        CommandSpecification(
+            "readwrite", arity: 1, .quick, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
+        ) { _, client, _ in readLocally(false, client) },
+        CommandSpecification(
+            "reset", arity: 1, .handshake, .connection, since: "6.2.0", "Resets the connection.",
+            traits: [.isNeverQueued, .servesSubscribers]
+        ) { _, client, gateway in
+            gateway.unsubscribeFromAll(client)
+            gateway.stopMonitoring(client)
+            if client.tracking != nil { gateway.track(client, nil) }
+            // No message may follow the reply.
+            gateway.sendPushes()
+            client.reset()
+            client.user = gateway.users.unnamed
+            return .reply(.simple("RESET"))
+        },
+        CommandSpecification(
+            "select", arity: 2, .quick, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select,
+            prepare: checkQueuedSelect
+        ) { arguments, client, _ in
+            client.database = try Database(selectedBy: arguments)
+            return .reply(.ok)
+        },
+        // `WAIT replicas timeout`: a write is answered once a majority holds it.
+        CommandSpecification(
+            "wait", arity: 3, [.noscript], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
+            "Returns on how many other nodes each write is durable at least when it is answered."
+        ) { arguments, _, gateway in
+            guard try arguments.number(at: 1) >= 0 else { throw RequestError.notAnInteger }
+            guard let timeout = arguments.integer(2) else { throw RequestError("ERR timeout is not an integer or out of range") }
+            guard timeout >= 0 else { throw RequestError("ERR timeout is negative") }
+            return .acknowledged(.integer(Int64(gateway.service.replicasOfEachWrite)))
+        },
+    ]
+
+    private static func echo(_ arguments: Arguments) -> Reply { .bulk(arguments.copy(1)) }
+    private static func pong(_ arguments: Arguments) -> Reply { arguments.count > 1 ? echo(arguments) : .simple("PONG") }
+
+    private static func readLocally(_ isLocal: Bool, _ client: ClientState) -> Action {
+        client.readsLocally = isLocal
+        return .reply(.ok)
+    }
+
+    private static func checkQueuedSelect(_ arguments: Arguments, _ client: ClientState, _: Gateway) throws -> QueuedTransaction.Part? {
+        if try Database(selectedBy: arguments) == client.database { return nil }
+        throw RequestError("ERR SELECT can't choose another database inside a transaction")
+    }
+
+    /// `HELLO [version [AUTH user password] [SETNAME name]]`
+    private static func hello(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+        var version = client.version
+        var name: String?
+        var user = client.user
+        var hasAuthenticated = false
+        if arguments.count > 1 {
+            guard let number = arguments.integer(1) else { throw RequestError("ERR Protocol version is not an integer or out of range") }
+            guard let spoken = ProtocolVersion(rawValue: number) else { throw RequestError("NOPROTO unsupported protocol version") }
+            version = spoken
+        }
+        var index = 2
+        while index < arguments.count {
+            if arguments.isWord(index, "AUTH"), index + 2 < arguments.count {
+                user = try gateway.authenticate(client, as: arguments.text(index + 1), password: arguments[index + 2], by: "HELLO")
+                hasAuthenticated = true
+                index += 3
+            } else if arguments.isWord(index, "SETNAME"), index + 1 < arguments.count {
+                name = try ClientCommands.printable(arguments, index + 1)
+                index += 2
+            } else {
+                throw RequestError("ERR Syntax error in HELLO option '\(arguments.text(index))'")
+            }
+        }
+        guard let user else {
+            throw RequestError(
+                "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
+            )
+        }
+        if hasAuthenticated { gateway.logIn(client, as: user) }
+        client.version = version
+        if let name { client.name = name }
+        return .reply(
+            .map([
+                .text("server"), .text("redis"),
+                .text("version"), .text(Gateway.redisVersion),
+                .text("proto"), .integer(version.rawValue),
+                .text("id"), .integer(Int64(client.id)),
+                .text("mode"), .text("standalone"),
+                .text("role"), .text("master"),
+                .text("modules"), .array([]),
+            ]))
+    }
+}

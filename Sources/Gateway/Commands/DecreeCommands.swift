@@ -1,0 +1,93 @@
+import Commands
+import Paxos
+import RESP
+import Replica
+import Routing
+
+/// `DECREE`: the administration of shards and of the cluster's map.
+enum DecreeCommands {
+    static let container: CommandSpecification = CommandSpecification(
+        container: "decree", .server, since: "7.2.0", "A container for Decree's own commands.", subcommands)
+
+    private static let subcommands: [CommandSpecification] = [
+        // `DECREE CONFIG [text]`
+        CommandSpecification(
+            "decree|config", arity: -2, .administrative, .server, since: "7.2.0",
+            "Returns the cluster file with which the node runs; with a text, takes that file."
+        ) { arguments, _, gateway in
+            guard arguments.count > 2 else { return .reply(.text(gateway.clusterFile)) }
+            guard arguments.count == 3 else { throw RequestError.syntax }
+            return .administration(.node(.takeClusterFile(text: arguments.text(2))))
+        },
+        .help("decree", .server),
+        CommandSpecification(
+            "decree|map", arity: -2, .administrative, .server, since: "7.2.0",
+            "Returns the cluster's map as JSON; decree apply changes it with CHECK, SET, TAKE and FINISH."
+        ) { arguments, _, _ in .administration(.node(.map((2..<arguments.count).map(arguments.text)))) },
+        CommandSpecification(
+            "decree|middle", arity: 3, .administrative, .server, since: "7.2.0",
+            "Returns the key that halves this node's replica of a shard by size."
+        ) { arguments, _, _ in .administration(.node(.middle(shard: arguments.text(2)))) },
+        CommandSpecification(
+            "decree|members", arity: -4, .administrative, .server, since: "7.2.0",
+            "Changes which nodes have replicas of a shard; asked of the shard's leader, again until it is done."
+        ) { arguments, _, _ in
+            .administration(.setMembers(shard: arguments.text(2), nodes: (3..<arguments.count).map(arguments.text)))
+        },
+        // `DECREE REPLICA ADD|WITNESS|REMOVE shard`
+        CommandSpecification(
+            "decree|replica", arity: 4, .administrative, .server, since: "7.2.0",
+            "ADDs an empty replica of a shard to this node, or a WITNESS, or REMOVEs one that its group does without."
+        ) { arguments, _, _ in
+            if arguments.isWord(2, "ADD") { return .administration(.addReplica(shard: arguments.text(3))) }
+            if arguments.isWord(2, "WITNESS") { return .administration(.addReplica(shard: arguments.text(3), isWitness: true)) }
+            guard arguments.isWord(2, "REMOVE") else { throw RequestError.syntax }
+            return .administration(.removeReplica(shard: arguments.text(3)))
+        },
+        CommandSpecification(
+            "decree|replace", arity: 4, .administrative, .server, since: "7.2.0",
+            "Gives a node's place in a shard's group to its newest life; asked of the shard's leader."
+        ) { arguments, _, _ in .administration(.replace(shard: arguments.text(2), node: arguments.text(3))) },
+        // `DECREE SNAPSHOT shard`, or `DECREE SNAPSHOT READ shard slot offset`
+        CommandSpecification(
+            "decree|snapshot", arity: -3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
+            "Makes a snapshot of this node's replica of a shard: slot, bytes, hash; or READs a piece of one."
+        ) { arguments, _, _ in
+            if arguments.count == 3 { return .administration(.makeSnapshot(shard: arguments.text(2))) }
+            guard arguments.isWord(2, "READ"), arguments.count == 6 else { throw RequestError.syntax }
+            let slot = try arguments.number(at: 4)
+            let offset = try arguments.number(at: 5)
+            guard slot > 0, offset >= 0 else { throw RequestError.notAnInteger }
+            return .administration(.readSnapshot(shard: arguments.text(3), slot: UInt64(slot), offset: UInt64(offset)))
+        },
+        CommandSpecification(
+            "decree|split", arity: 3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
+            "Moves a shard's keys there from the one that the cluster file names; asked of that one's leader, again until OK."
+        ) { arguments, _, _ in .administration(.takeKeys(shard: arguments.text(2))) },
+        CommandSpecification(
+            "decree|status", arity: 2, .anytime, .server, since: "7.2.0", "Returns the node's view of the cluster as JSON."
+        ) { _, _, gateway in .gathering { reply in gateway.service.statusJSON { reply(.text($0)) } } },
+        CommandSpecification(
+            "decree|trust", arity: 4, .administrative, .server, since: "7.2.0",
+            "Of a shard's tables that differ, takes this node's for right; asked where status shows them."
+        ) { arguments, _, _ in .administration(.trust(shard: arguments.text(2), node: arguments.text(3))) },
+    ]
+}
+
+extension Reply {
+    init(_ reply: AdministrationReply) {
+        self =
+            switch reply {
+            case .done: .ok
+            // The hash is sent as text: it is unsigned, and RESP's integers are signed.
+            case .snapshot(let offer):
+                .array([
+                    .integer(Int64(offer.slot.rawValue)), .integer(Int64(offer.byteCount)), .text(String(offer.hash, radix: 16)),
+                ])
+            case .bytes(let bytes): .bulk(bytes)
+            case .progress(let text): .simple(text)
+            case .notLeader: .error("NOTLEADER this node does not lead the shard")
+            case .refused(let text): .error(text)
+            }
+    }
+}

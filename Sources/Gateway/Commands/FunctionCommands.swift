@@ -1,0 +1,142 @@
+import Commands
+import RESP
+import Routing
+import Rows
+import Scripting
+import ShardState
+
+/// `FCALL` and `FUNCTION`. The cluster stores the function libraries.
+enum FunctionCommands {
+    static let all: [CommandSpecification] = [
+        call("fcall", isReadOnly: false, "Calls a function."),
+        call("fcall_ro", isReadOnly: true, "Calls a function that only reads."),
+        CommandSpecification(
+            container: "function", .scripting, since: "7.0.0", "A container for commands about functions.", subcommands),
+    ]
+
+    private static let onAllShards: [CommandDescription.Tip] = [.askAllShards, .allSucceed]
+
+    private static let subcommands: [CommandSpecification] = [
+        CommandSpecification(
+            "function|delete", arity: 3, [.noscript, .write], .scripting, tips: onAllShards, since: "7.0.0",
+            "Deletes a library and its functions."
+        ) { arguments, _, _ in .mutation(.changeLibraries(.delete(name: arguments.copy(2))), .ok) },
+        CommandSpecification(
+            "function|dump", arity: 2, [.noscript], .scripting, since: "7.0.0", complexity: "O(N)",
+            "Returns all libraries as one payload."
+        ) { _, _, _ in readLibraries { .bulk(LibraryDump.bytes(of: $0)) } },
+        CommandSpecification(
+            "function|flush", arity: -2, [.noscript, .write], .scripting, tips: onAllShards, since: "7.0.0", complexity: "O(N)",
+            "Deletes all libraries and functions."
+        ) { arguments, _, _ in
+            guard ScriptCommands.isFlush(arguments) else { throw RequestError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option") }
+            return .mutation(.changeLibraries(.load([], .flush)), .ok)
+        },
+        .help("function", .scripting, categories: [.scripting], since: "7.0.0"),
+        CommandSpecification(
+            "function|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "7.0.0",
+            "Ends the scripts and functions that are running. They have written nothing.", handler: ScriptCommands.kill),
+        CommandSpecification(
+            "function|list", arity: -2, [.noscript], .scripting, tips: [.anyOrder], since: "7.0.0", complexity: "O(N)",
+            "Returns information about all libraries.", handler: list),
+        // `FUNCTION LOAD [REPLACE] source`
+        CommandSpecification(
+            "function|load", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: onAllShards, since: "7.0.0",
+            "Creates a library."
+        ) { arguments, _, _ in
+            for index in 2..<arguments.count - 1 where !arguments.isWord(index, "REPLACE") {
+                throw RequestError("ERR Unknown option given: \(arguments.prefix(index))")
+            }
+            return .loadLibrary(arguments.copy(arguments.count - 1), replaces: arguments.count > 3)
+        },
+        CommandSpecification(
+            "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: onAllShards, since: "7.0.0",
+            complexity: "O(N)", "Creates the libraries of a payload.", handler: restore),
+        CommandSpecification(
+            "function|stats", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.anyOutput, .askAllShards, .answerSpecially],
+            since: "7.0.0", "Returns how many libraries and functions there are."
+        ) { _, _, _ in readLibraries(statistics) },
+    ]
+
+    /// `FCALL function count key … argument …`
+    private static func call(_ name: String, isReadOnly: Bool, _ summary: String) -> CommandSpecification {
+        CommandSpecification(
+            name, arity: -3, ScriptCommands.flags(isReadOnly: isReadOnly), keys: ScriptCommands.keys(isReadOnly: isReadOnly), .scripting,
+            since: "7.0.0", complexity: "Depends on the function that is executed.", summary,
+            scriptRole: .callFunction(isReadOnly: isReadOnly)
+        ) { arguments, client, gateway in .procedure((0..<arguments.count).map(arguments.copy), keys: try keys(arguments, client, gateway))
+        }
+    }
+
+    /// The keys of `FCALL`, as they are stored.
+    static func keys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
+        let count = try Script.Call(function: arguments).keys.count
+        return try gateway.storedKeys(arguments, 3..<3 + count, in: client.database)
+    }
+
+    private static func readLibraries(_ reply: @escaping @Sendable ([FunctionLibrary]) -> Reply) -> Action {
+        .query(.command(.query(.libraries)), .values { reply($0.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }) })
+    }
+
+    private static func statistics(of libraries: [FunctionLibrary]) -> Reply {
+        let counts: [Reply] = [
+            .text("libraries_count"), .integer(Int64(libraries.count)),
+            .text("functions_count"), .integer(Int64(libraries.reduce(0) { $0 + $1.functions.count })),
+        ]
+        return .map([.text("running_script"), .null, .text("engines"), .map([.text("LUA"), .map(counts)])])
+    }
+
+    /// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
+    private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+        var (pattern, withCode) = ([UInt8]?.none, false)
+        var index = 2
+        while index < arguments.count {
+            if arguments.isWord(index, "WITHCODE"), !withCode {
+                withCode = true
+            } else if arguments.isWord(index, "LIBRARYNAME"), pattern == nil {
+                index += 1
+                guard index < arguments.count else { throw RequestError("ERR library name argument was not given") }
+                pattern = arguments.copy(index)
+            } else {
+                throw RequestError("ERR Unknown argument \(arguments.prefix(index))")
+            }
+            index += 1
+        }
+        let glob = pattern.map { Glob($0) }
+        return readLibraries { [withCode] all in
+            .array(all.filter { glob?.matches($0.name) ?? true }.map { $0.description(withCode: withCode) })
+        }
+    }
+
+    /// `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`
+    private static func restore(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+        var policy = LibraryChange.Policy.append
+        if arguments.count > 3 {
+            if arguments.isWord(3, "FLUSH") {
+                policy = .flush
+            } else if arguments.isWord(3, "REPLACE") {
+                policy = .replace
+            } else if !arguments.isWord(3, "APPEND") {
+                throw RequestError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
+            }
+        }
+        guard let libraries = LibraryDump.libraries(arguments.copy(2)) else {
+            throw RequestError("ERR DUMP payload version or checksum are wrong")
+        }
+        return .mutation(.changeLibraries(.load(libraries, policy)), .ok)
+    }
+}
+
+extension FunctionLibrary {
+    fileprivate func description(withCode: Bool) -> Reply {
+        let functions = functions.map { function in
+            Reply.map([
+                .text("name"), .bulk(function.name), .text("description"), function.description.map { .bulk($0) } ?? .null,
+                .text("flags"), .set(function.isReadOnly ? [.simple("no-writes")] : []),
+            ])
+        }
+        return .map(
+            [.text("library_name"), .bulk(name), .text("engine"), .text("LUA"), .text("functions"), .array(functions)]
+                + (withCode ? [.text("library_code"), .bulk(source)] : []))
+    }
+}

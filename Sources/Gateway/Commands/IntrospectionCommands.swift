@@ -1,0 +1,132 @@
+import Commands
+import RESP
+import Rows
+
+/// `COMMAND`: describes the command table.
+enum IntrospectionCommands {
+    /// A name in the request takes a few bytes, but its description in the reply takes thousands.
+    private static let namesMax = 256
+    private static var tooManyNames: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
+
+    static let command: CommandSpecification = CommandSpecification(
+        "command", arity: -1, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
+        complexity: "O(N)", "Returns detailed information about all commands.", subcommands: subcommands
+    ) { _, _, _ in .reply(.array(CommandTable.all.map(\.information))) }
+
+    private static let subcommands: [CommandSpecification] = [
+        CommandSpecification(
+            "command|count", arity: 2, [.loading, .stale], .server, categories: [.connection], since: "2.8.13",
+            "Returns a count of commands."
+        ) { _, _, _ in .reply(.integer(Int64(CommandTable.all.count))) },
+        // Commands that do not exist are left out.
+        CommandSpecification(
+            "command|docs", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
+            complexity: "O(N)", "Returns documentary information about one, multiple or all commands."
+        ) { arguments, _, _ in
+            guard arguments.count <= namesMax else { return tooManyNames }
+            let commands =
+                arguments.count > 2 ? (2..<arguments.count).compactMap { CommandTable.named(arguments.text($0)) } : CommandTable.all
+            return .reply(.map(commands.flatMap { [.text($0.name), $0.documentation] }))
+        },
+        // `COMMAND GETKEYS command [argument …]`
+        CommandSpecification(
+            "command|getkeys", arity: -3, [.loading, .stale], .server, categories: [.connection], since: "2.8.13", complexity: "O(N)",
+            "Returns the keys that a whole command names."
+        ) { arguments, _, _ in
+            let request = arguments.dropFirst(2)
+            guard let command = CommandTable.find(request[0]) else { throw RequestError("ERR Invalid command specified") }
+            guard command.takes(request.count) else { throw RequestError("ERR Invalid number of arguments specified for command") }
+            let named = try CommandTable.command(of: request) ?? command
+            let keys = named.usedKeys(request).uses
+            // The number of keys that are counted may be 0.
+            guard !keys.isEmpty || named.keys.runs.contains(where: \.isCounted) else {
+                throw RequestError("ERR The command has no key arguments")
+            }
+            return .reply(.array(keys.map { .bulk($0.key) }))
+        },
+        .help("command", .server, categories: [.connection]),
+        CommandSpecification(
+            "command|info", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
+            complexity: "O(N)", "Returns information about one, multiple or all commands."
+        ) { arguments, _, _ in
+            guard arguments.count <= namesMax else { return tooManyNames }
+            guard arguments.count > 2 else { return .reply(.array(CommandTable.all.map(\.information))) }
+            return .reply(.array((2..<arguments.count).map { CommandTable.named(arguments.text($0))?.information ?? .null }))
+        },
+        CommandSpecification(
+            "command|list", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
+            complexity: "O(N)", "Returns a list of command names, or FILTERBY ACLCAT, MODULE or PATTERN.", handler: list),
+    ]
+
+    /// `COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>]`
+    private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+        if arguments.count == 2 { return .reply(.array(CommandTable.withSubcommands.map { .text($0.name) })) }
+        guard arguments.count == 5, arguments.isWord(2, "FILTERBY") else { throw .syntax }
+        let isWanted: (CommandSpecification) -> Bool
+        if arguments.isWord(3, "PATTERN") {
+            let pattern = Glob(Array(arguments.text(4).lowercased().utf8))
+            isWanted = { pattern.matches(Array($0.name.utf8)) }
+        } else if arguments.isWord(3, "ACLCAT") {
+            let category = arguments.text(4).lowercased()
+            isWanted = { $0.categories.contains { $0.rawValue == category } }
+        } else if arguments.isWord(3, "MODULE") {
+            isWanted = { _ in false }
+        } else {
+            throw .syntax
+        }
+        return .reply(.array(CommandTable.withSubcommands.filter(isWanted).map { .text($0.name) }))
+    }
+}
+
+extension CommandSpecification {
+    /// A row of `COMMAND`.
+    fileprivate var information: Reply {
+        let (name, arity, flags, keys, categories, tips) = (self.name, self.arity, self.flags, self.keys, self.categories, self.tips)
+        return .array([
+            .text(name), .integer(Int64(arity)), .set(flags.map { .simple($0.rawValue) }),
+            .integer(Int64(keys.first)), .integer(Int64(keys.last)), .integer(Int64(keys.step)),
+            .set(categories.map { .simple("@" + $0.rawValue) }), .set(tips.map { .text($0.rawValue) }),
+            .set(keys.runs.map(\.specification)), .set(subcommands.map(\.information)),
+        ])
+    }
+
+    /// An entry of `COMMAND DOCS`.
+    fileprivate var documentation: Reply {
+        var items: [Reply] = [
+            .text("summary"), .text(self.summary), .text("since"), .text(self.since), .text("group"), .text(self.group.rawValue),
+            .text("complexity"), .text(self.complexity),
+        ]
+        if !subcommands.isEmpty {
+            items += [.text("subcommands"), .map(subcommands.flatMap { [.text($0.name), $0.documentation] })]
+        }
+        return .map(items)
+    }
+}
+
+extension KeyPositions.Run {
+    /// The positions of the keys in the form of Redis 7. `lastkey` counts from the first key or, if negative, from the end.
+    fileprivate var specification: Reply {
+        .map([
+            .text("flags"), .set(access.map { .simple($0.rawValue) }),
+            .text("begin_search"),
+            .map([.text("type"), .text(isAfterStreams ? "keyword" : "index"), .text("spec"), .map(isAfterStreams ? behindWord : atIndex)]),
+            .text("find_keys"),
+            .map([.text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"), .map(isCounted ? afterTheirNumber : inRange)]),
+        ])
+    }
+
+    private var atIndex: [Reply] { [.text("index"), .integer(Int64(first))] }
+    private var behindWord: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
+
+    private var inRange: [Reply] {
+        [
+            .text("lastkey"), .integer(Int64(isAfterStreams ? -1 : last < 0 ? last : last - first)), .text("keystep"),
+            .integer(Int64(step)),
+            .text("limit"), .integer(isAfterStreams ? 2 : 0),
+        ]
+    }
+
+    private var afterTheirNumber: [Reply] {
+        [.text("keynumidx"), .integer(0), .text("firstkey"), .integer(1), .text("keystep"), .integer(Int64(step))]
+    }
+}

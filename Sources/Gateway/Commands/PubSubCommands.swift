@@ -1,0 +1,109 @@
+import Commands
+import RESP
+import Rows
+import Scripting
+import ShardState
+import Synchronization
+
+/// Publishing, subscribing, and `PUBSUB`.
+enum PubSubCommands {
+    static let all: [CommandSpecification] = [
+        subscribe(.channel, since: "2.0.0", "Listens for messages published to the given channels."),
+        subscribe(.pattern, since: "2.0.0", "Listens for messages published to channels that match one of the given patterns."),
+        subscribe(.shardChannel, since: "7.0.0", "Listens for messages published to the given shard channels."),
+        unsubscribe(.channel, since: "2.0.0", "Stops listening for messages to the given channels, or to all."),
+        unsubscribe(.pattern, since: "2.0.0", "Stops listening for messages to the given patterns, or to all."),
+        unsubscribe(.shardChannel, since: "7.0.0", "Stops listening for messages to the given shard channels, or to all."),
+        publish(
+            "publish", isSharded: false, since: "2.0.0", complexity: "O(N+M)",
+            "Sends a message to the subscribers of a channel on all nodes, and returns how many of this node's got it."),
+        publish(
+            "spublish", isSharded: true, since: "7.0.0", complexity: "O(N)",
+            "Sends a message to the subscribers of a shard channel on all nodes, and returns how many of this node's got it."),
+        CommandSpecification(
+            container: "pubsub", .pubsub, since: "2.8.0", "A container for Pub/Sub commands.", subcommands),
+    ]
+
+    private static let asking: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
+
+    private static let subcommands: [CommandSpecification] = [
+        CommandSpecification(
+            "pubsub|channels", arity: -2, asking, .pubsub, since: "2.8.0", complexity: "O(N)",
+            "Returns the channels that have subscribers on this node."
+        ) { arguments, _, gateway in try activeChannels(arguments, .channel, gateway) },
+        .help("pubsub", .pubsub, since: "6.2.0"),
+        CommandSpecification(
+            "pubsub|numpat", arity: 2, asking, .pubsub, since: "2.8.0", "Returns how many patterns have subscribers on this node."
+        ) { _, _, gateway in .reply(.integer(Int64(gateway.subscriptionCount(of: .pattern)))) },
+        CommandSpecification(
+            "pubsub|numsub", arity: -2, asking, .pubsub, since: "2.8.0", complexity: "O(N)",
+            "Returns how many subscribers each channel has on this node."
+        ) { arguments, _, gateway in subscriberCounts(arguments, .channel, gateway) },
+        CommandSpecification(
+            "pubsub|shardchannels", arity: -2, asking, .pubsub, since: "7.0.0", complexity: "O(N)",
+            "Returns the shard channels that have subscribers on this node."
+        ) { arguments, _, gateway in try activeChannels(arguments, .shardChannel, gateway) },
+        CommandSpecification(
+            "pubsub|shardnumsub", arity: -2, asking, .pubsub, since: "7.0.0", complexity: "O(N)",
+            "Returns how many subscribers each shard channel has on this node."
+        ) { arguments, _, gateway in subscriberCounts(arguments, .shardChannel, gateway) },
+    ]
+
+    private static func subscribe(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
+        CommandSpecification(
+            kind.names.subscribed, arity: -2, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
+            since: since, complexity: "O(N)", summary, traits: [.servesSubscribers, kind == .pattern ? .namesPatterns : .namesChannels],
+            prepare: { _, _, _ in throw RequestError.notInTransaction(kind.names.subscribed) },
+            handler: { arguments, client, gateway in .subscription(.subscribe(try names(arguments, client, gateway)), kind) })
+    }
+
+    private static func unsubscribe(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
+        CommandSpecification(
+            kind.names.unsubscribed, arity: -1, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
+            since: since, complexity: "O(N)", summary, traits: .servesSubscribers
+        ) { arguments, client, gateway in .subscription(.unsubscribe(try names(arguments, client, gateway)), kind) }
+    }
+
+    private static func publish(_ name: String, isSharded: Bool, since: String, complexity: String, _ summary: String)
+        -> CommandSpecification
+    {
+        @Sendable func publication(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> Publication {
+            let (byteCount, bound) = (arguments[1].count + arguments[2].count, gateway.limits.commandBytesMax)
+            guard byteCount <= bound else { throw RequestError("ERR a message of \(byteCount) bytes is over the limit of \(bound)") }
+            return Publication(channel: arguments.copy(1), payload: arguments.copy(2), isSharded: isSharded)
+        }
+        return CommandSpecification(
+            name, arity: 3, [.pubsub] + .quick, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since, complexity: complexity,
+            summary, traits: .namesOneChannel, scriptRole: .publish(isSharded: isSharded),
+            prepare: { arguments, _, gateway in (try? publication(arguments, gateway)).map { .publication($0) } },
+            handler: { arguments, _, gateway in .publish(try publication(arguments, gateway)) })
+    }
+
+    /// `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`
+    private static func activeChannels(_ arguments: Arguments, _ kind: SubscriptionKind, _ gateway: Gateway) throws(RequestError) -> Action
+    {
+        guard arguments.count <= 3 else { throw .syntax }
+        let names = gateway.shared.clients.withLock { $0.subscriptions.names(of: kind) }
+        guard arguments.count == 3 else { return .reply(.array(names.map { .bulk($0) })) }
+        let pattern = Glob(arguments.copy(2))
+        return .reply(.array(names.filter(pattern.matches).map { .bulk($0) }))
+    }
+
+    /// `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]`
+    private static func subscriberCounts(_ arguments: Arguments, _ kind: SubscriptionKind, _ gateway: Gateway) -> Action {
+        let items = (2..<arguments.count).map(arguments.copy).flatMap { name -> [Reply] in
+            [.bulk(name), .integer(Int64(gateway.shared.clients.withLock { $0.subscriptions.subscriberCount(of: name, kind) }))]
+        }
+        return .reply(.array(items))
+    }
+
+    /// A channel name has the same length limit as a key, because each subscription keeps its name in memory. All databases share the same
+    /// channels.
+    private static func names(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
+        let names = try (1..<arguments.count).map { (index) throws(RequestError) in try gateway.parser.name(arguments, index) }
+        guard client.subscriptions.values.reduce(0, { $0 + $1.count }) + names.count <= gateway.limits.subscriptionsMax else {
+            throw RequestError("ERR a connection may have \(gateway.limits.subscriptionsMax) subscriptions")
+        }
+        return names
+    }
+}

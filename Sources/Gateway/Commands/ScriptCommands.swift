@@ -1,0 +1,103 @@
+import Commands
+import RESP
+import Rows
+import Scripting
+import ShardState
+import Sharding
+
+/// `EVAL` and `SCRIPT`.
+enum ScriptCommands {
+    static let all: [CommandSpecification] = [
+        evaluate("eval", .source(isReadOnly: false), "Executes a Lua script."),
+        evaluate("eval_ro", .source(isReadOnly: true), "Executes a Lua script that only reads."),
+        evaluate("evalsha", .hash(isReadOnly: false), "Executes a Lua script by the SHA-1 of its source."),
+        evaluate("evalsha_ro", .hash(isReadOnly: true), "Executes a Lua script that only reads, by the SHA-1 of its source."),
+        CommandSpecification(
+            container: "script", .scripting, since: "2.6.0", "A container for commands about Lua scripts.", subcommands),
+    ]
+
+    private static let subcommands: [CommandSpecification] = [
+        CommandSpecification(
+            "script|exists", arity: -3, [.noscript], .scripting, tips: [.askAllShards, .logicalAnd], since: "2.6.0", complexity: "O(N)",
+            "Says which scripts EVALSHA would find."
+        ) { arguments, _, gateway in
+            .reply(.array((2..<arguments.count).map { .integer(gateway.scripts.source(named: arguments.text($0)) == nil ? 0 : 1) }))
+        },
+        CommandSpecification(
+            "script|flush", arity: -2, [.noscript], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0", complexity: "O(N)",
+            "Forgets all scripts, on all nodes."
+        ) { arguments, _, gateway in
+            guard isFlush(arguments) else { throw RequestError("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
+            gateway.scripts.flush()
+            return .reply(.ok)
+        },
+        .help("script", .scripting, categories: [.scripting]),
+        CommandSpecification(
+            "script|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "2.6.0",
+            "Ends the scripts that are running. They have written nothing.", handler: kill),
+        CommandSpecification(
+            "script|load", arity: 3, [.noscript, .stale], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0",
+            complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source."
+        ) { arguments, _, _ in .loadScript(arguments.copy(2)) },
+        CommandSpecification(
+            "script|show", arity: 3, [.noscript], .scripting, since: "8.0.0", "Returns the source of a script."
+        ) { arguments, _, gateway in
+            guard let source = gateway.scripts.source(named: arguments.text(2)) else { throw RequestError.noScript }
+            return .reply(.bulk(source))
+        },
+    ]
+
+    /// `EVAL source count key … argument …`, or `EVALSHA hash …`
+    private static func evaluate(_ name: String, _ reference: Script.Reference, _ summary: String) -> CommandSpecification {
+        let isReadOnly = reference.isReadOnly
+        return CommandSpecification(
+            name, arity: -3, flags(isReadOnly: isReadOnly), keys: keys(isReadOnly: isReadOnly), .scripting,
+            since: isReadOnly ? "7.0.0" : "2.6.0", complexity: "Depends on the script that is executed.", summary,
+            scriptRole: .evaluate(reference)
+        ) { arguments, client, gateway in
+            let (all, keys) = try request(arguments, reference, client, gateway)
+            return .procedure(all, keys: keys)
+        }
+    }
+
+    static func flags(isReadOnly: Bool) -> [CommandDescription.Flag] {
+        (isReadOnly ? [.readonly] : []) + [.noscript, .stale, .skipMonitor, .noMandatoryKeys, .movableKeys]
+    }
+
+    static func keys(isReadOnly: Bool) -> KeyPositions {
+        isReadOnly ? .counted(at: 2, .readOnly, .access) : .counted(at: 2, .readWrite, .access, .update)
+    }
+
+    /// `FLUSH [ASYNC | SYNC]`
+    static func isFlush(_ arguments: Arguments) -> Bool {
+        arguments.count == 2 || arguments.count == 3 && (arguments.isWord(2, "ASYNC") || arguments.isWord(2, "SYNC"))
+    }
+
+    static func kill(_: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+        guard gateway.scripts.isAnyRunning else { throw RequestError("NOTBUSY No scripts in execution right now.") }
+        gateway.scripts.kill()
+        return .reply(.ok)
+    }
+
+    /// A script's request as its leader gets it, with the source, and its keys as they are stored.
+    static func request(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
+        throws(RequestError) -> (all: [[UInt8]], keys: [[UInt8]])
+    {
+        var call = try Script.Call(arguments, reference)
+        switch reference {
+        case .source: gateway.scripts.add(call.source)
+        case .hash:
+            let hash = call.source.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 + 32 : $0 }
+            guard let source = gateway.scripts.source(of: hash) else { throw .noScript }
+            call.source = source
+        }
+        for key in call.keys where key.count > gateway.settings.keyBytesMax {
+            throw RequestError("ERR key of \(key.count) bytes is over the limit of \(gateway.settings.keyBytesMax) (key-bytes)")
+        }
+        let name = Array((reference.isReadOnly ? "EVAL_RO" : "EVAL").utf8)
+        let all = [name, call.source, Array(String(call.keys.count).utf8)] + call.keys + call.arguments
+        let (byteCount, bound) = (all.reduce(0) { $0 + $1.count + 3 }, gateway.limits.commandBytesMax)
+        guard byteCount <= bound else { throw RequestError("ERR a script's call of \(byteCount) bytes is over the limit of \(bound)") }
+        return (all, call.keys.map(client.database.stored))
+    }
+}

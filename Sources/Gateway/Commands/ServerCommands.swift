@@ -1,0 +1,99 @@
+import Commands
+import RESP
+import Scripting
+import Synchronization
+
+/// Commands about the node, as clients of Redis expect them.
+enum ServerCommands {
+    static let all: [CommandSpecification] = [
+        CommandSpecification(
+            "cluster", arity: -2, [], .cluster, since: "3.0.0",
+            "Is refused: clients need no map of the shards, since every node takes commands for every key."
+        ) { _, _, _ in throw RequestError("ERR This instance has cluster support disabled") },
+        CommandSpecification(
+            "info", arity: -1, [.loading, .stale], .server, categories: [.dangerous],
+            tips: [.anyOutput, .askAllShards, .answerSpecially], since: "1.0.0", "Returns information and statistics about the node."
+        ) { arguments, _, gateway in
+            let sections = Set((1..<arguments.count).map { arguments.text($0).lowercased() })
+            return .gathering { reply in gateway.info.text(of: sections, gateway) { reply(.verbatim($0)) } }
+        },
+        CommandSpecification(
+            container: "memory", .server, since: "4.0.0", "A container for commands about memory.",
+            [.help("memory", .server, since: "4.0.0")]),
+        CommandSpecification(
+            "bgrewriteaof", arity: 1, [.admin, .noscript, .noAsyncLoading], .server, since: "1.0.0",
+            "Answers OK: what has been acknowledged is durable."
+        ) { _, _, _ in .acknowledged(.ok) },
+        CommandSpecification(
+            "bgsave", arity: -1, [.admin, .noscript, .noAsyncLoading], .server, since: "1.0.0",
+            "Answers OK: what has been acknowledged is durable."
+        ) { _, _, _ in .acknowledged(.ok) },
+        CommandSpecification(
+            "lastsave", arity: 1, .quick, .server, categories: [.admin, .dangerous], tips: [.anyOutput], since: "1.0.0",
+            "Returns the time: everything up to now is durable."
+        ) { _, _, gateway in .acknowledged(.integer(Int64(gateway.wallClockMicroseconds() / 1_000_000))) },
+        CommandSpecification(
+            container: "module", .server, since: "4.0.0", "A container for commands about modules.",
+            [
+                .help("module", .server),
+                CommandSpecification(
+                    "module|list", arity: 2, [.admin, .noscript], .server, tips: [.anyOrder], since: "4.0.0",
+                    "Returns an empty list: there are no modules."
+                ) { _, _, _ in .reply(.array([])) },
+            ]),
+        CommandSpecification(
+            "monitor", arity: 1, .administrative, .server, since: "1.0.0", "Shows each command of this node's clients as it comes."
+        ) { _, client, gateway in
+            gateway.startMonitoring(client)
+            return .reply(.ok)
+        },
+        CommandSpecification(
+            "role", arity: 1, .anytime + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
+            "Says that this node takes writes, as every node does."
+        ) { _, _, _ in .reply(.array([.text("master"), .integer(0), .array([])])) },
+        CommandSpecification(
+            "save", arity: 1, [.admin, .noscript, .noAsyncLoading, .noMulti], .server, since: "1.0.0",
+            "Answers OK: what has been acknowledged is durable."
+        ) { _, _, _ in .acknowledged(.ok) },
+        CommandSpecification(
+            "shutdown", arity: -1, [.admin, .noscript, .loading, .stale, .noMulti, .allowBusy], .server, since: "1.0.0",
+            "Is refused: a node ends when its process gets SIGTERM."
+        ) { _, _, _ in throw RequestError("ERR clients can't stop a node: send SIGTERM to its process") },
+        CommandSpecification(
+            "time", arity: 1, .quick, .server, tips: [.anyOutput], since: "2.6.0", "Returns the node's wall clock.",
+            scriptRole: .reply({ _, parser in time(parser.wallClockMicroseconds()) })
+        ) { _, _, gateway in .reply(time(gateway.wallClockMicroseconds())) },
+        CommandSpecification(
+            container: "slowlog", .server, since: "2.2.12", "A container for commands about slow commands.", slowLog),
+    ]
+
+    private static let slowLog: [CommandSpecification] = [
+        // `SLOWLOG GET [count]`; -1 is all.
+        CommandSpecification(
+            "slowlog|get", arity: -2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .anyOutput], since: "2.2.12",
+            complexity: "O(N)", "Returns the latest commands that took long, the newest first."
+        ) { arguments, _, gateway in
+            guard arguments.count <= 3 else { throw RequestError.wrongArity("slowlog|get") }
+            let count = arguments.count == 3 ? try arguments.number(at: 2) : 10
+            guard count >= -1 else { throw RequestError("ERR count should be greater than or equal to -1") }
+            let entries = gateway.shared.slowLog.withLock { $0.entries }
+            return .reply(.array(entries.prefix(count < 0 ? entries.count : Int(clamping: count)).map(\.reply)))
+        },
+        .help("slowlog", .server, since: "6.2.0"),
+        CommandSpecification(
+            "slowlog|len", arity: 2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .sum, .anyOutput], since: "2.2.12",
+            "Returns how many commands are in the slow log."
+        ) { _, _, gateway in .reply(.integer(Int64(gateway.shared.slowLog.withLock { $0.entries.count }))) },
+        CommandSpecification(
+            "slowlog|reset", arity: 2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .allSucceed], since: "2.2.12",
+            complexity: "O(N)", "Forgets the commands in the slow log."
+        ) { _, _, gateway in
+            gateway.shared.slowLog.withLock { $0.reset() }
+            return .reply(.ok)
+        },
+    ]
+
+    private static func time(_ microseconds: UInt64) -> Reply {
+        .array([.text(String(microseconds / 1_000_000)), .text(String(microseconds % 1_000_000))])
+    }
+}

@@ -1,0 +1,131 @@
+import Commands
+import RESP
+
+/// The subcommands of `CLIENT` for client-side caching.
+enum TrackingCommands {
+    static let tracking: CommandSpecification = CommandSpecification(
+        "client|tracking", arity: -3, .anytime, .connection, since: "6.0.0", "Tells the client when a key changes that it has read.",
+        handler: track)
+
+    /// `CLIENT CACHING <YES | NO>`
+    static let caching: CommandSpecification = CommandSpecification(
+        "client|caching", arity: 3, .anytime, .connection, since: "6.0.0",
+        "Says whether the client keeps what the next command reads."
+    ) { arguments, client, _ in
+        guard var mode = client.tracking, mode.kind == .optIn || mode.kind == .optOut else {
+            throw RequestError(
+                "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
+        }
+        let isCached = arguments.isWord(2, "YES")
+        guard isCached || arguments.isWord(2, "NO") else { throw RequestError.syntax }
+        guard isCached == (mode.kind == .optIn) else {
+            let (word, needed) = isCached ? ("YES", "OPTIN") : ("NO", "OPTOUT")
+            throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
+        }
+        mode.isNextCached = isCached
+        client.tracking = mode
+        return .reply(.ok)
+    }
+
+    static let getRedirect: CommandSpecification = CommandSpecification(
+        "client|getredir", arity: 2, .anytime, .connection, since: "6.0.0",
+        "Returns which client is told of changed keys instead of this one."
+    ) { _, client, _ in .reply(redirect(of: client)) }
+
+    static let trackingInfo: CommandSpecification = CommandSpecification(
+        "client|trackinginfo", arity: 2, .anytime, .connection, since: "6.2.0",
+        "Returns what the connection has said about tracking."
+    ) { _, client, gateway in
+        var flags: [String] = []
+        var prefixes: [[UInt8]] = []
+        switch client.tracking?.kind {
+        case nil: flags = ["off"]
+        case .reads: flags = ["on"]
+        case .optIn: flags = ["on", "optin"]
+        case .optOut: flags = ["on", "optout"]
+        case .broadcast(let all):
+            flags = ["on", "bcast"]
+            prefixes = all.filter { !$0.isEmpty }
+        }
+        if let next = client.tracking?.isNextCached { flags.append(next ? "caching-yes" : "caching-no") }
+        if let redirect = client.tracking?.redirect, !gateway.isConnected(redirect) { flags.append("broken_redirect") }
+        return .reply(
+            .map([
+                .text("flags"), .set(flags.map { .text($0) }), .text("redirect"), redirect(of: client),
+                .text("prefixes"), .array(prefixes.map { .bulk($0) }),
+            ]))
+    }
+
+    /// -1 without tracking, and 0 without a redirection.
+    private static func redirect(of client: ClientState) -> Reply { .integer(client.tracking.map { Int64($0.redirect ?? 0) } ?? -1) }
+
+    /// `CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT]`
+    private static func track(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
+        if arguments.isWord(2, "OFF") {
+            gateway.track(client, nil)
+            return .reply(.ok)
+        }
+        guard arguments.isWord(2, "ON") else { throw .syntax }
+        var (prefixes, redirect) = ([[UInt8]](), UInt64?.none)
+        var (isBroadcast, isOptIn, isOptOut) = (false, false, false)
+        var index = 3
+        while index < arguments.count {
+            if arguments.isWord(index, "REDIRECT"), index + 1 < arguments.count {
+                index += 1
+                guard redirect == nil else { throw RequestError("ERR A client can only redirect to a single other client") }
+                guard let id = arguments.integer(index), id > 0, gateway.isConnected(UInt64(id)) else {
+                    throw RequestError("ERR The client ID you want redirect to does not exist")
+                }
+                redirect = UInt64(id)
+            } else if arguments.isWord(index, "PREFIX"), index + 1 < arguments.count {
+                index += 1
+                prefixes.append(arguments.copy(index))
+            } else if arguments.isWord(index, "BCAST") {
+                isBroadcast = true
+            } else if arguments.isWord(index, "OPTIN") {
+                isOptIn = true
+            } else if arguments.isWord(index, "OPTOUT") {
+                isOptOut = true
+            } else if arguments.isWord(index, "NOLOOP") {
+                throw RequestError("ERR NOLOOP is not supported: a client is also told of what it has changed itself")
+            } else {
+                throw .syntax
+            }
+            index += 1
+        }
+        guard isBroadcast || prefixes.isEmpty else { throw RequestError("ERR PREFIX option requires BCAST mode to be enabled") }
+        guard !isOptIn || !isOptOut else { throw RequestError("ERR You can't specify both OPTIN mode and OPTOUT mode") }
+        guard !isBroadcast || !(isOptIn || isOptOut) else { throw RequestError("ERR OPTIN and OPTOUT are not compatible with BCAST") }
+        let before = client.tracking?.kind
+        let kind: Tracking.Mode.Kind
+        if isBroadcast {
+            let earlier: [[UInt8]] = if case .broadcast(let prefixes)? = before { prefixes } else { [] }
+            kind = .broadcast(prefixes: try joined(earlier, prefixes))
+        } else {
+            kind = isOptIn ? .optIn : isOptOut ? .optOut : .reads
+        }
+        let switchesBroadcast = client.tracking.map { $0.isBroadcast != isBroadcast } ?? false
+        if switchesBroadcast || isOptIn && before == .optOut || isOptOut && before == .optIn {
+            let what = switchesBroadcast ? "BCAST mode on/off" : "OPTIN/OPTOUT mode"
+            throw RequestError(
+                "ERR You can't switch \(what) before disabling tracking for this client, and then re-enabling it with a different mode.")
+        }
+        gateway.track(client, Tracking.Mode(kind: kind, redirect: redirect))
+        return .reply(.ok)
+    }
+
+    /// Without a prefix, all keys are meant.
+    private static func joined(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
+        var all = earlier
+        for prefix in prefixes.isEmpty && earlier.isEmpty ? [[]] : prefixes where !all.contains(prefix) {
+            if let other = all.first(where: { $0.starts(with: prefix) || prefix.starts(with: $0) }) {
+                let (one, two) = (String(decoding: prefix, as: UTF8.self), String(decoding: other, as: UTF8.self))
+                let which = earlier.contains(other) ? "an existing" : "another provided"
+                throw RequestError(
+                    "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")
+            }
+            all.append(prefix)
+        }
+        return all
+    }
+}

@@ -1,0 +1,60 @@
+import Commands
+import RESP
+
+/// `MULTI` and its relatives. `TransactionQueue` takes the commands between `MULTI` and `EXEC`.
+enum TransactionCommands {
+    private static let flags: [CommandDescription.Flag] = .anytime + [.fast, .allowBusy]
+
+    static let all: [CommandSpecification] = [
+        CommandSpecification(
+            "discard", arity: 1, flags, .transactions, since: "2.0.0", "Discards a transaction.", traits: .isNeverQueued
+        ) { _, client, _ in
+            guard client.transaction != nil else { throw RequestError("ERR DISCARD without MULTI") }
+            client.transaction = nil
+            client.unwatch()
+            return .reply(.ok)
+        },
+        CommandSpecification(
+            "exec", arity: 1, [.noscript, .loading, .stale, .skipSlowlog], .transactions, since: "1.2.0", complexity: "O(N)",
+            "Carries out the queued commands together, unless a watched key has changed.", traits: .isNeverQueued
+        ) { _, client, gateway in
+            guard let transaction = client.transaction else { throw RequestError("ERR EXEC without MULTI") }
+            client.transaction = nil
+            guard !transaction.isAborted else {
+                client.unwatch()
+                throw RequestError("EXECABORT Transaction discarded because of previous errors.")
+            }
+            // The user's ACL rules may have changed since the commands were queued.
+            if !client.isUnrestricted, let refusal = gateway.refusal(of: transaction, from: client) { throw refusal }
+            return .execute(transaction)
+        },
+        CommandSpecification(
+            "multi", arity: 1, flags, .transactions, since: "1.2.0", "Starts a transaction for keys of one shard.",
+            traits: .isNeverQueued
+        ) { _, client, _ in
+            guard client.transaction == nil else { throw RequestError("ERR MULTI calls can not be nested") }
+            client.transaction = QueuedTransaction()
+            return .reply(.ok)
+        },
+        CommandSpecification(
+            "unwatch", arity: 1, flags, .transactions, since: "2.2.0", "Forgets the watched keys."
+        ) { _, client, _ in
+            client.unwatch()
+            return .reply(.ok)
+        },
+        CommandSpecification(
+            "watch", arity: -2, flags, keys: .all(.readOnly), .transactions, since: "2.2.0", complexity: "O(N)",
+            "Lets the next transaction happen only if these keys have not changed until then.", traits: .isNeverQueued
+        ) { arguments, client, gateway in
+            guard client.transaction == nil else { throw RequestError("ERR WATCH inside MULTI is not allowed") }
+            let keys = try gateway.storedKeys(arguments, 1..<arguments.count, in: client.database)
+            // No entry could hold more keys, each with its slot.
+            let (byteCount, bound) = (keys.reduce(client.watchedByteCount) { $0 + $1.count + 8 }, 2 * gateway.limits.commandBytesMax)
+            guard byteCount <= bound else {
+                throw RequestError("ERR watched keys of \(byteCount) bytes are over the limit of \(bound): watch fewer keys")
+            }
+            client.watchedByteCount = byteCount
+            return .watch(keys)
+        },
+    ]
+}

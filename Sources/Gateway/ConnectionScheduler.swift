@@ -1,0 +1,60 @@
+import NIOCore
+
+/// Decides when each connection of an event loop is processed next.
+final class ConnectionScheduler {
+    private let eventLoop: any EventLoop
+    private let clock: CommandClock
+    private let throttleTime: TimeAmount
+    private var ready: [ClientHandler] = []
+    private var yielded: [ClientHandler] = []
+    private var throttled: [ClientHandler] = []
+    /// The connections that `CLIENT PAUSE` holds up.
+    private var paused: [ClientHandler] = []
+    private var waitingForMemory: [UInt64: ClientHandler] = [:]
+
+    init(eventLoop: any EventLoop, clock: CommandClock, throttleTime: TimeAmount) {
+        (self.eventLoop, self.clock, self.throttleTime) = (eventLoop, clock, throttleTime)
+    }
+
+    var isBatchScheduled: Bool { !ready.isEmpty }
+
+    /// Processes the connection after the event loop's current work, so that the replies of one iteration leave in one flush.
+    func schedule(_ handler: ClientHandler) {
+        ready.append(handler)
+        guard ready.count == 1 else { return }
+        eventLoop.assumeIsolated().execute { [self] in
+            clock.batchBegins()
+            for handler in exchange(&ready, with: []) { handler.process() }
+        }
+    }
+
+    /// Processes the connection after the event loop has read from other clients. The loop reads only when no task is ready, so this needs
+    /// a timer.
+    func yieldToOthers(_ handler: ClientHandler) {
+        yielded.append(handler)
+        guard yielded.count == 1 else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(1)) { [self] in
+            for handler in exchange(&yielded, with: []) { handler.process() }
+        }
+    }
+
+    /// Delays a connection whose commands were refused. Connections that are refused soon after each other continue together.
+    func throttle(_ handler: ClientHandler) {
+        throttled.append(handler)
+        guard throttled.count == 1 else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: throttleTime) { [self] in
+            for handler in exchange(&throttled, with: []) { handler.hasWaited() }
+        }
+    }
+
+    func pause(_ handler: ClientHandler) { paused.append(handler) }
+
+    /// A connection that is still paused comes back by itself.
+    func resumePaused() { for handler in exchange(&paused, with: []) { handler.scheduleProcessing() } }
+
+    func waitForMemory(_ handler: ClientHandler) { if let client = handler.client { waitingForMemory[client.id] = handler } }
+
+    func memoryFreed() { for handler in exchange(&waitingForMemory, with: [:]).values { handler.scheduleProcessing() } }
+
+    func remove(_ client: UInt64) { waitingForMemory[client] = nil }
+}

@@ -1,0 +1,27 @@
+import Hashing
+import Rows
+import ShardState
+
+/// The payload of `FUNCTION DUMP` and `FUNCTION RESTORE`: `DF1`, count of libraries, each with its length, and the SHA-1 of everything before.
+enum LibraryDump {
+    private static let mark = Array("DF1".utf8)
+
+    static func bytes(of libraries: [FunctionLibrary]) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write(raw: mark)
+        writer.write(list: libraries.map(\.bytes))
+        return writer.bytes + SHA1.hash(writer.bytes)
+    }
+
+    static func libraries(_ bytes: [UInt8]) -> [FunctionLibrary]? {
+        guard bytes.count > mark.count + 20, bytes.starts(with: mark), SHA1.hash(Array(bytes.dropLast(20))) == Array(bytes.suffix(20))
+        else {
+            return nil
+        }
+        return try? ByteReader.reading(Array(bytes[mark.count..<bytes.count - 20])) { (reader) throws(CodingError) in
+            var libraries: [FunctionLibrary] = []
+            for library in try reader.readList() { libraries.append(try FunctionLibrary(bytes: library)) }
+            return libraries
+        }
+    }
+}

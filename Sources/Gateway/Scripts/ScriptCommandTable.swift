@@ -1,0 +1,42 @@
+import Commands
+import RESP
+package import Scripting
+package import Sharding
+
+/// Gives scripts the command table, and checks their calls against the ACLs.
+struct ScriptCommandTable: CommandPort {
+    var users: Users = .everybody
+    /// Runs on the scripts' thread.
+    var logDenial: @Sendable (ACLDenial, _ user: String) -> Void = { _, _ in }
+
+    func description(of name: UnsafeRawBufferPointer) -> CommandDescription? { CommandTable.find(name)?.description }
+
+    func command(of arguments: Arguments) throws(RequestError) -> (description: CommandDescription, role: ScriptRole?)? {
+        try CommandTable.command(of: arguments).map { ($0.description, $0.scriptRole) }
+    }
+
+    func denial(of arguments: Arguments, user name: String, logs: Bool) -> RequestError? {
+        guard let command = try? CommandTable.command(of: arguments) else { return .syntax }
+        // This node's users may not be up to date, so an unknown user may do nothing.
+        guard let user = users[name] else { return ACLDenial.command(command.name).error(for: name) }
+        guard let denial = user.denial(of: command, arguments) else { return nil }
+        if logs { logDenial(denial, name) }
+        return denial.error(for: name)
+    }
+}
+
+extension ScriptEngine {
+    package func use(_ users: Users, denied: @escaping @Sendable (ACLDenial, _ user: String) -> Void) {
+        use(ScriptCommandTable(users: users, logDenial: denied))
+    }
+
+    package convenience init(
+        cluster: ClusterDescription, limits: GatewayLimits = GatewayLimits(), wallClockMicroseconds: @escaping @Sendable () -> UInt64,
+        log: @escaping @Sendable (String) -> Void = { _ in }, thread: (any ScriptThread)? = nil,
+        random: @escaping @Sendable () -> UInt64 = { .random(in: .min ... .max) }
+    ) {
+        let parser = CommandParser(cluster.settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
+        self.init(
+            cluster: cluster, parser: parser, commands: ScriptCommandTable(), keysReplyMax: limits.keysReplyMax, log: log, thread: thread)
+    }
+}

@@ -1,0 +1,75 @@
+import Hashing
+import NIOCore
+package import Paxos
+import Scripting
+import ShardState
+import Synchronization
+
+/// An event loop's access to the node's scripts. It keeps the script caches of the other nodes up to date.
+package final class ScriptRegistry {
+    /// Nil where no scripts can run.
+    let engine: ScriptEngine?
+    private let shared: SharedGateway
+    private let eventLoop: any EventLoop
+    private let broadcast: (Broadcast) -> Void
+    /// The other nodes that this one has streams with.
+    private var connectedNodes: Set<NodeID> = []
+    /// The hashes of the scripts that other nodes have yet to be sent.
+    private var unsharedScripts: ArraySlice<[UInt8]> = []
+
+    init(engine: ScriptEngine?, shared: SharedGateway, eventLoop: any EventLoop, broadcast: @escaping (Broadcast) -> Void) {
+        (self.engine, self.shared, self.eventLoop, self.broadcast) = (engine, shared, eventLoop, broadcast)
+    }
+
+    /// Of this node's clients, or of any client where this node leads.
+    var isAnyRunning: Bool { shared.scriptsUnderway.load(ordering: .relaxed) > 0 || engine?.isBusy ?? false }
+
+    func add(_ source: [UInt8]) {
+        if keep(source) { broadcast(.script(source)) }
+    }
+
+    /// False if the script is known already.
+    func keep(_ source: [UInt8]) -> Bool {
+        let hash = SHA1.hexadecimal(source)
+        return shared.scripts.withLock { $0.insert(source, hash: hash) }
+    }
+
+    func source(of hash: [UInt8]) -> [UInt8]? { shared.scripts.withLock { $0.source(of: hash) } }
+    func source(named hash: String) -> [UInt8]? { source(of: Array(hash.lowercased().utf8)) }
+
+    func flush() {
+        shared.scripts.withLock { $0.removeAll() }
+        broadcast(.scriptsForgotten)
+    }
+
+    /// A script runs where its shard is led, which may be any node.
+    func kill() {
+        engine?.kill()
+        broadcast(.scriptsKilled)
+    }
+
+    /// Sends the scripts to newly connected nodes.
+    package func streamsChanged(with nodes: [NodeID]) {
+        if !connectedNodes.isSuperset(of: nodes) { share() }
+        connectedNodes = Set(nodes)
+    }
+
+    /// Also to be called for each new connection to a node. After a quick restart its streams have never counted as lost.
+    package func share() {
+        let isSharing = !unsharedScripts.isEmpty
+        unsharedScripts = shared.scripts.withLock { $0.hashes }[...]
+        if !isSharing { shareSomeScripts() }
+    }
+
+    /// All at once would fill the queues to other nodes, which then drop the rest.
+    private func shareSomeScripts() {
+        var room = 1 << 20
+        while room > 0, let hash = unsharedScripts.popFirst() {
+            guard let source = source(of: hash) else { continue }
+            broadcast(.script(source))
+            room -= source.count + hash.count
+        }
+        guard !unsharedScripts.isEmpty else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in shareSomeScripts() }
+    }
+}

@@ -1,0 +1,46 @@
+import Commands
+import NIOCore
+import RESP
+import Replica
+import ShardState
+
+extension ByteBuffer {
+    mutating func write(_ reply: ServiceReply, in form: ReplyForm, as version: ProtocolVersion) {
+        switch reply {
+        case .failed(let failure): writeError(failure.parts.code, failure.parts.text)
+        case .outcome(let outcome): write(form.reply(to: outcome), as: version)
+        }
+    }
+
+    mutating func write(_ replies: [TransactionReply], _ outcomes: [Outcome], as version: ProtocolVersion) {
+        writeNumber("*", Int64(replies.count))
+        var outcomes = outcomes[...]
+        for reply in replies {
+            switch reply {
+            case .known(let reply): write(reply, as: version)
+            case .outcome(let form): write(form.reply(to: outcomes.popFirst() ?? .done), as: version)
+            }
+        }
+    }
+}
+
+extension ReplyForm {
+    /// `EXEC` answers null if a watched key has changed.
+    static let transaction: ReplyForm = ReplyForm { $0 == .transaction(nil) ? .nullArray : nil }
+}
+
+extension ServiceReply {
+    /// Its approximate size in memory.
+    var byteCount: Int {
+        guard case .outcome(let outcome) = self else { return 128 }
+        switch outcome {
+        case .value(let value), .set(_, let value): return (value?.count ?? 0) + 16
+        case .values(let values): return values.reduce(16) { $0 + ($1?.count ?? 0) + 16 }
+        case .integers(let numbers): return 16 + 16 * numbers.count
+        case .page(_, let keys): return keys.reduce(16) { $0 + $1.count + 16 }
+        case .transaction(let outcomes): return outcomes?.reduce(16) { $0 + ServiceReply.outcome($1).byteCount } ?? 16
+        case .items(let outcomes): return outcomes.reduce(16) { $0 + ServiceReply.outcome($1).byteCount }
+        case .done, .integer, .type, .failed: return 16
+        }
+    }
+}

@@ -1,0 +1,47 @@
+import Synchronization
+
+/// Accounts for the memory that a node holds for all its clients, in bytes. Small amounts are not counted.
+final class ClientMemory: Sendable {
+    /// Replies that clients have not taken yet, and replies that are still expected.
+    let replies: SharedBound
+    /// Requests that wait behind these replies.
+    let requests: SharedBound
+    private let outputBytesMax: Int
+    private let unfinished: Atomic<Int> = Atomic(0)
+    private let untaken: Atomic<Int> = Atomic(0)
+
+    init(_ limits: GatewayLimits) {
+        outputBytesMax = limits.outputBytesMax
+        (replies, requests) = (SharedBound(limits.outputBytesMax / 3 * 2), SharedBound(limits.waitingRequestBytesMax))
+    }
+
+    var unfinishedRequestBytes: Int { unfinished.load(ordering: .relaxed) }
+    var waitingReplyBytes: Int { untaken.load(ordering: .relaxed) }
+
+    /// Whether a client may get another `byteCount` bytes of replies, while `own` bytes are held for it already. The last third of the
+    /// limit is for clients that hold little.
+    func hasRoom(for byteCount: Int, besides own: Int, clients: Int) -> Bool {
+        let bytes = waitingReplyBytes + byteCount
+        return bytes <= replies.bytesMax || bytes <= outputBytesMax && own + byteCount <= outputBytesMax / max(clients, 1)
+    }
+
+    /// Updates a client's part. True if some clients that had to wait may continue.
+    func count(_ held: HeldBytes, insteadOf earlier: HeldBytes) -> Bool {
+        unfinished.add(held.unfinishedRequest - earlier.unfinishedRequest, ordering: .relaxed)
+        untaken.add(held.replies - earlier.replies, ordering: .relaxed)
+        let hasReplyRoom = replies.count(held.replies + held.expectedReplies, insteadOf: earlier.replies + earlier.expectedReplies)
+        return requests.count(held.waitingRequests, insteadOf: earlier.waitingRequests) || hasReplyRoom
+    }
+}
+
+/// What one client takes up of the shared limits, in bytes.
+struct HeldBytes: Hashable {
+    /// Replies that the client has not taken.
+    var replies = 0
+    /// Replies to commands under way, at their largest expected size.
+    var expectedReplies = 0
+    /// Requests that wait behind other requests.
+    var waitingRequests = 0
+    /// A request that has not arrived completely.
+    var unfinishedRequest = 0
+}

@@ -1,0 +1,118 @@
+import Commands
+import RESP
+import Replica
+import Routing
+import Rows
+import Scripting
+import ShardState
+
+extension RequestError {
+    static let allKeysInTransaction: RequestError = RequestError(
+        "CROSSSHARD a command for all keys can be part of a transaction only in a cluster of one shard")
+
+    static func notInTransaction(_ command: String) -> RequestError {
+        RequestError("ERR \(command.uppercased()) can't be part of a transaction")
+    }
+}
+
+/// Checks and queues a client's commands after `MULTI`, and prepares them for `EXEC`.
+struct TransactionQueue {
+    let gateway: Gateway
+    let client: ClientState
+
+    /// Queues a command. If the command is refused, `EXEC` aborts the transaction.
+    func enqueue(_ command: CommandSpecification, _ arguments: Arguments) -> Action {
+        do throws(RequestError) {
+            guard !command.flags.contains(.noMulti) else { throw RequestError("ERR Command not allowed inside a transaction") }
+            if case .evaluate(let reference)? = command.scriptRole {
+                try enqueueScript(arguments, reference)
+            } else if case .callFunction? = command.scriptRole {
+                let keys = try FunctionCommands.keys(arguments, client, gateway)
+                try checkTogether(keys)
+                client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
+            } else {
+                let parsed = try parse(command, arguments)
+                if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
+                    try checkTogether(keys)
+                    client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
+                } else if case .command(let command, _) = try part(command, arguments, parsed) {
+                    try checkTogether(command.keys.all)
+                    client.transaction?.append(CopiedArguments(arguments), keys: command.keys.all)
+                    client.transaction?.commandByteCount += command.byteCount
+                } else {
+                    client.transaction?.append(CopiedArguments(arguments), keys: [])
+                }
+            }
+            let (byteCount, bound) = (client.transaction?.byteCount ?? 0, gateway.limits.commandBytesMax)
+            guard byteCount <= bound else {
+                throw RequestError("ERR a transaction of \(byteCount) bytes is over the limit of \(bound): split it")
+            }
+            // A short dump can stand for a long command. The shard checks the exact size; this bounds the memory that `EXEC` needs for it.
+            guard client.transaction?.commandByteCount ?? 0 <= 4 * bound else {
+                throw RequestError("ERR the commands of a transaction expand to more than \(4 * bound) bytes: split it")
+            }
+            return .reply(.simple("QUEUED"))
+        } catch {
+            client.transaction?.isAborted = true
+            return .error(error.text)
+        }
+    }
+
+    /// `EXEC` answers for a script that is not known, and carries out the rest.
+    private func enqueueScript(_ arguments: Arguments, _ reference: Script.Reference) throws(RequestError) {
+        do throws(RequestError) {
+            let request = try ScriptCommands.request(arguments, reference, client, gateway)
+            try checkTogether(request.keys)
+            client.transaction?.append(
+                CopiedArguments(request.all), sentAs: CopiedArguments(arguments), keys: request.keys, isScript: true)
+        } catch {
+            guard error == .noScript else { throw error }
+            client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
+        }
+    }
+
+    /// What `EXEC` does for a request that was queued.
+    func part(_ request: CopiedArguments) -> QueuedTransaction.Part {
+        request.with { arguments in
+            do throws(RequestError) {
+                guard let command = try CommandTable.command(of: arguments) else { return .reply(.error("ERR unknown command")) }
+                return try part(command, arguments, try parse(command, arguments))
+            } catch {
+                return .reply(.error(error.text))
+            }
+        }
+    }
+
+    private func parse(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) -> ParsedCommand? {
+        guard let data = command.data else { return nil }
+        return try gateway.parse(data, arguments, in: client.database)
+    }
+
+    private func part(
+        _ command: CommandSpecification, _ arguments: Arguments, _ parsed: ParsedCommand?
+    ) throws(RequestError) -> QueuedTransaction.Part {
+        if let (command, form) = parsed?.command { return .command(command, form) }
+        switch parsed {
+        case .reply(let reply)?: return .reply(reply)
+        case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form)?:
+            return .command(.query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database)), form)
+        case .keyspace(.count, .first, let form)?: return .command(.query(.count), form)
+        case .keyspace(.count, let database, _)?:
+            return .command(.query(.databaseSizes), .integers { $0.count == Database.count ? .number($0[Int(database.number)]) : nil })
+        case .keyspace(.randomKey, let database, let form)?:
+            return .command(.query(.randomKey(seed: gateway.wallClockMicroseconds(), in: database)), form)
+        case _?: throw .notInTransaction(command.name)
+        case nil:
+            do { return try command.prepare?(arguments, client, gateway) ?? .other(CopiedArguments(arguments)) } catch {
+                throw RequestError(thrown: error)
+            }
+        }
+    }
+
+    /// All commands of a transaction concern one shard.
+    private func checkTogether(_ keys: [[UInt8]]) throws(RequestError) {
+        if keys.isEmpty, gateway.service.shardCount > 1 { throw .allKeysInTransaction }
+        let failure = gateway.service.refusal(ofTogether: (client.transaction?.key).map { [$0] + keys } ?? keys)
+        if let failure { throw RequestError(failure.errorText) }
+    }
+}

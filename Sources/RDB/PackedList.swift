@@ -1,0 +1,123 @@
+import Rows
+
+/// Redis packs a small collection into one string. Integers are binary there, and stand for their digits.
+enum PackedList {
+    /// Decodes a listpack, the format of Redis 7 and later.
+    static func listpack(_ bytes: Bytes) throws -> [Bytes] {
+        var reader = RDBReader(bytes[...])
+        _ = try reader.take(6)
+        var items: [Bytes] = []
+        while true {
+            let first = try reader.byte()
+            let byteCount: Int
+            switch first {
+            case 0xFF:
+                try require(reader.isAtEnd)
+                return items
+            case ..<0x80:
+                items.append(digits(Int64(first)))
+                byteCount = 1
+            case ..<0xC0: byteCount = try add(UInt64(first & 0x3F), headerByteCount: 1)
+            case ..<0xE0:
+                let bits = Int64(first & 0x1F) << 8 | Int64(try reader.byte())
+                items.append(digits(bits < 4096 ? bits : bits - 8192))
+                byteCount = 2
+            case ..<0xF0: byteCount = try add(UInt64(first & 0x0F) << 8 | UInt64(try reader.byte()), headerByteCount: 2)
+            case 0xF0: byteCount = try add(UInt64(try reader.number(byteCount: 4) & 0xFFFF_FFFF), headerByteCount: 5)
+            case 0xF1...0xF4:
+                let width = [2, 3, 4, 8][Int(first - 0xF1)]
+                items.append(digits(try reader.number(byteCount: width)))
+                byteCount = 1 + width
+            default: throw badFormat
+            }
+            // The entry's length follows it again, for reading backwards.
+            _ = try reader.take(backwardLengthBytes(byteCount).count)
+        }
+
+        func add(_ count: UInt64, headerByteCount: Int) throws -> Int {
+            items.append(Array(try reader.take(count)))
+            return headerByteCount + Int(count)
+        }
+    }
+
+    /// Seven bits in each byte. All but the first have the highest bit set.
+    fileprivate static func backwardLengthBytes(_ byteCount: Int) -> Bytes {
+        var bytes = [UInt8(byteCount & 0x7F)]
+        var rest = byteCount >> 7
+        // Redis takes one byte more at the highest numbers of each length.
+        let limits = [0x7F, 0x3FFE, 0x1F_FFFE, 0xFFF_FFFE]
+        while bytes.count <= limits.count, byteCount > limits[bytes.count - 1] {
+            bytes[0] |= 0x80
+            bytes.insert(UInt8(rest & 0x7F), at: 0)
+            rest >>= 7
+        }
+        return bytes
+    }
+
+    /// Up to Redis 6.
+    static func ziplist(_ bytes: Bytes) throws -> [Bytes] {
+        var reader = RDBReader(bytes[...])
+        _ = try reader.take(10)
+        var items: [Bytes] = []
+        while true {
+            let lengthBefore = try reader.byte()
+            if lengthBefore == 0xFF {
+                try require(reader.isAtEnd)
+                return items
+            }
+            if lengthBefore == 0xFE { _ = try reader.take(4) }
+            let first = try reader.byte()
+            switch first {
+            case ..<0x40: items.append(Array(try reader.take(first)))
+            case ..<0x80: items.append(Array(try reader.take(UInt64(first & 0x3F) << 8 | UInt64(try reader.byte()))))
+            case 0x80: items.append(Array(try reader.take(try reader.bigEndian(byteCount: 4))))
+            case 0xC0: items.append(digits(try reader.number(byteCount: 2)))
+            case 0xD0: items.append(digits(try reader.number(byteCount: 4)))
+            case 0xE0: items.append(digits(try reader.number(byteCount: 8)))
+            case 0xF0: items.append(digits(try reader.number(byteCount: 3)))
+            case 0xFE: items.append(digits(try reader.number(byteCount: 1)))
+            case 0xF1...0xFD: items.append(digits(Int64(first) - 0xF1))
+            default: throw badFormat
+            }
+        }
+    }
+
+    /// An intset: integers that all have the same width.
+    static func numbers(_ bytes: Bytes) throws -> [Bytes] {
+        var reader = RDBReader(bytes[...])
+        let (width, count) = (try reader.number(byteCount: 4), try reader.number(byteCount: 4))
+        try require([2, 4, 8].contains(width) && count >= 0 && bytes.count == 8 + Int(width) * Int(count))
+        var items: [Bytes] = []
+        for _ in 0..<count { items.append(digits(try reader.number(byteCount: Int(width)))) }
+        return items
+    }
+
+    private static func digits(_ number: Int64) -> Bytes { Array(String(number).utf8) }
+}
+
+/// Writes a listpack. Streams need them.
+struct ListpackWriter {
+    private var entries: Bytes = []
+    private var count: Int = 0
+
+    mutating func write(_ number: Int64) { add(0...127 ~= number ? [UInt8(number)] : [0xF4] + Self.littleEndian(number)) }
+
+    mutating func write(text: Bytes) {
+        switch text.count {
+        case ..<0x40: add([0x80 | UInt8(text.count)] + text)
+        case ..<0x1000: add([0xE0 | UInt8(text.count >> 8), UInt8(truncatingIfNeeded: text.count)] + text)
+        default: add([0xF0] + Self.littleEndian(UInt32(clamping: text.count)) + text)
+        }
+    }
+
+    private mutating func add(_ entry: Bytes) {
+        entries += entry + PackedList.backwardLengthBytes(entry.count)
+        count += 1
+    }
+
+    var bytes: Bytes {
+        Self.littleEndian(UInt32(clamping: entries.count + 7)) + Self.littleEndian(UInt16(clamping: count)) + entries + [0xFF]
+    }
+
+    private static func littleEndian(_ number: some FixedWidthInteger) -> Bytes { withUnsafeBytes(of: number.littleEndian) { Bytes($0) } }
+}

@@ -1,0 +1,94 @@
+package import Rows
+
+/// The value of a key, as Redis's dump format holds it.
+package enum RDBValue: Hashable, Sendable {
+    package struct Field: Hashable, Sendable {
+        package let name: Bytes
+        package let value: Bytes
+        /// In milliseconds since 1970. A field without a TTL has nil, or 0 in a form that has a time for each field.
+        package let expiresAt: Int64?
+
+        package init(name: Bytes, value: Bytes, expiresAt: Int64? = nil) {
+            (self.name, self.value, self.expiresAt) = (name, value, expiresAt)
+        }
+    }
+
+    package struct Member: Hashable, Sendable {
+        package let name: Bytes
+        package let score: Score
+
+        package init(name: Bytes, score: Score) { (self.name, self.score) = (name, score) }
+    }
+
+    case string(Bytes)
+    case hash([Field])
+    case set([Bytes])
+    case sortedSet([Member])
+    case list([Bytes])
+    case stream(WholeStream)
+
+    /// False for what Redis never stores: an empty collection other than a stream, or an inconsistent stream.
+    package var isValid: Bool {
+        switch self {
+        case .string: true
+        case .hash(let fields): !fields.isEmpty
+        case .set(let items), .list(let items): !items.isEmpty
+        case .sortedSet(let members): !members.isEmpty
+        case .stream(let stream): stream.isConsistent
+        }
+    }
+}
+
+/// How Redis has written a value. Each data type has several forms: small collections are packed into one string, and newer versions store more.
+enum RDBType: UInt8 {
+    case string = 0
+    case list = 1
+    case set = 2
+    /// With scores as text.
+    case oldSortedSet = 3
+    case hash = 4
+    case sortedSet = 5
+    case ziplistList = 10
+    case numberSet = 11
+    case ziplistSortedSet = 12
+    case ziplistHash = 13
+    case ziplistsList = 14
+    case oldStream = 15
+    case packedHash = 16
+    case packedSortedSet = 17
+    case packedList = 18
+    case stream = 19
+    case packedSet = 20
+    /// With the time at which each consumer last got an entry.
+    case newStream = 21
+    /// With the times at which fields expire.
+    case hashWithTimes = 24
+    case packedHashWithTimes = 25
+
+    /// The form in which a value is written here: the one that the oldest versions read.
+    init(_ value: RDBValue) {
+        self =
+            switch value {
+            case .string: .string
+            case .hash(let fields): fields.firstExpiry == nil ? .hash : .hashWithTimes
+            case .set: .set
+            case .sortedSet: .sortedSet
+            case .list: .list
+            case .stream: .stream
+            }
+    }
+
+    /// Redis refuses versions that are newer than its own. These came with Redis 2.6, 4.0, 7.0 and 7.4.
+    var version: UInt16 {
+        switch self {
+        case .sortedSet: 8
+        case .stream: 10
+        case .hashWithTimes: 12
+        default: 6
+        }
+    }
+}
+
+extension [RDBValue.Field] {
+    var firstExpiry: Int64? { lazy.compactMap(\.expiresAt).filter { $0 > 0 }.min() }
+}

@@ -1,0 +1,62 @@
+import Rows
+
+/// Writes values as Redis has them in its database files.
+struct RDBWriter {
+    private(set) var bytes: Bytes = []
+
+    /// Little-endian.
+    mutating func write(_ number: some FixedWidthInteger) { withUnsafeBytes(of: number.littleEndian) { bytes += $0 } }
+
+    mutating func write(length: UInt64) {
+        switch length {
+        case ..<0x40: bytes.append(UInt8(length))
+        case ..<0x4000: bytes += [0x40 | UInt8(length >> 8), UInt8(truncatingIfNeeded: length)]
+        case ...UInt64(UInt32.max): withUnsafeBytes(of: UInt32(length).bigEndian) { bytes += [0x80] + $0 }
+        default: withUnsafeBytes(of: length.bigEndian) { bytes += [0x81] + $0 }
+        }
+    }
+
+    mutating func write(text: Bytes) {
+        write(length: UInt64(text.count))
+        bytes += text
+    }
+
+    mutating func write(id: StreamID) {
+        write(length: id.milliseconds)
+        write(length: id.sequence)
+    }
+
+    /// Sixteen bytes, big-endian.
+    mutating func write(wholeID id: StreamID) {
+        write(id.milliseconds.byteSwapped)
+        write(id.sequence.byteSwapped)
+    }
+
+    /// Writes the form that `RDBType.init` chooses for the value.
+    mutating func write(_ value: RDBValue) {
+        switch value {
+        case .string(let string): write(text: string)
+        case .set(let items), .list(let items): write(list: items) { $0.write(text: $1) }
+        case .stream(let stream): write(stream)
+        case .sortedSet(let members):
+            write(list: members) {
+                $0.write(text: $1.name)
+                $0.write($1.score.operand)
+            }
+        case .hash(let fields):
+            let firstExpiry = fields.firstExpiry
+            if let firstExpiry { write(firstExpiry) }
+            write(list: fields) { writer, field in
+                let time = field.expiresAt ?? 0
+                if let firstExpiry { writer.write(length: time > 0 ? UInt64(time - firstExpiry + 1) : 0) }
+                writer.write(text: field.name)
+                writer.write(text: field.value)
+            }
+        }
+    }
+
+    mutating func write<Item>(list items: [Item], _ write: (inout RDBWriter, Item) -> Void) {
+        self.write(length: UInt64(items.count))
+        for item in items { write(&self, item) }
+    }
+}

@@ -1,0 +1,95 @@
+/// A request's arguments, as they lie in the receive buffer. There is at least one, and the first is the command's name. They are valid only
+/// while the request is handled: copy what you keep.
+package struct Arguments {
+    private let bytes: UnsafeRawBufferPointer
+    private let spans: [ArgumentSpan]
+
+    init(bytes: UnsafeRawBufferPointer, spans: [ArgumentSpan]) {
+        self.bytes = bytes
+        self.spans = spans
+    }
+
+    package var count: Int { spans.count }
+
+    package func dropFirst(_ count: Int) -> Arguments { Arguments(bytes: bytes, spans: Array(spans.dropFirst(count))) }
+
+    package subscript(index: Int) -> UnsafeRawBufferPointer {
+        let span = spans[index]
+        return UnsafeRawBufferPointer(rebasing: bytes[Int(span.start)..<Int(span.start) + Int(span.count)])
+    }
+
+    package func copy(_ index: Int) -> [UInt8] { [UInt8](self[index]) }
+
+    /// The beginning of an argument, for an error.
+    package func prefix(_ index: Int, _ length: Int = 128) -> String { String(decoding: self[index].prefix(length), as: UTF8.self) }
+
+    package func text(_ index: Int) -> String { String(decoding: self[index], as: UTF8.self) }
+
+    /// Parses an integer as Redis does: no spaces, no plus sign, no leading zeros.
+    package func integer(_ index: Int) -> Int64? { Int64(digits: self[index]) }
+
+    package func number(at index: Int) throws(RequestError) -> Int64 {
+        guard let value = integer(index) else { throw .notAnInteger }
+        return value
+    }
+
+    /// Whether an argument is `word`, in upper or lower case. `word` itself is given in upper case.
+    package func isWord(_ index: Int, _ word: StaticString) -> Bool {
+        let argument = self[index]
+        guard argument.count == word.utf8CodeUnitCount else { return false }
+        return word.withUTF8Buffer { letters in
+            for (letter, byte) in zip(letters, argument) where letter != byte.uppercased { return false }
+            return true
+        }
+    }
+}
+
+extension UInt8 {
+    /// An ASCII letter in upper case; any other byte as it is.
+    @inlinable package var uppercased: UInt8 { UInt8(ascii: "a") <= self && self <= UInt8(ascii: "z") ? self - 32 : self }
+}
+
+/// A request's arguments, copied out of the receive buffer.
+package struct CopiedArguments: Sendable {
+    private let bytes: [UInt8]
+    private let spans: [ArgumentSpan]
+
+    package init(_ arguments: Arguments) { self.init((0..<arguments.count).map(arguments.copy)) }
+
+    package init(_ arguments: [[UInt8]]) {
+        var bytes: [UInt8] = []
+        spans = arguments.map { argument in
+            bytes += argument
+            return ArgumentSpan(start: UInt32(bytes.count - argument.count), count: UInt32(argument.count))
+        }
+        self.bytes = bytes
+    }
+
+    package var all: [[UInt8]] { with { arguments in (0..<arguments.count).map(arguments.copy) } }
+
+    package var byteCount: Int { bytes.count }
+
+    package func with<Result, Failure>(_ body: (Arguments) throws(Failure) -> Result) throws(Failure) -> Result {
+        try bytes.withUnsafeBufferPointer { (bytes) throws(Failure) in
+            try body(Arguments(bytes: UnsafeRawBufferPointer(bytes), spans: spans))
+        }
+    }
+}
+
+/// The reason why a request is refused before anything is done for it.
+package struct RequestError: Error, Hashable {
+    /// The error's code and its text.
+    package let text: String
+
+    package init(_ text: String) { self.text = text }
+
+    /// For closures, whose thrown type is not inferred.
+    package init(thrown error: any Error) { self = error as? RequestError ?? RequestError("ERR \(error)") }
+
+    package static let syntax: RequestError = RequestError("ERR syntax error")
+    package static let notAnInteger: RequestError = RequestError("ERR value is not an integer or out of range")
+
+    package static func wrongArity(_ command: String) -> RequestError {
+        RequestError("ERR wrong number of arguments for '\(command)' command")
+    }
+}

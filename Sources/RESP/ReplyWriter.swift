@@ -1,0 +1,93 @@
+package import NIOCore
+
+/// Writes replies into a connection's reply buffer.
+extension ByteBuffer {
+    package mutating func write(_ reply: Reply, as version: ProtocolVersion) {
+        switch reply {
+        case .simple(let text): writeLine("+", text)
+        case .error(let text): writeError(text)
+        case .integer(let value): writeNumber(":", value)
+        case .decimal(let digits): version == .resp3 ? writeLine(",", digits) : writeText(digits)
+        case .bulk(let bytes): writeBulk(bytes)
+        case .text(let text): writeText(text)
+        case .verbatim(let text):
+            guard version == .resp3 else { return writeText(text) }
+            writeNumber("=", Int64(text.utf8.count + 4))
+            writeStaticString("txt:")
+            writeString(text)
+            writeStaticString("\r\n")
+        case .null: writeStaticString(version == .resp3 ? "_\r\n" : "$-1\r\n")
+        case .nullArray: writeStaticString(version == .resp3 ? "_\r\n" : "*-1\r\n")
+        case .written(let bytes): writeBytes(bytes)
+        case .array(let items): writeItems("*", items.count, items, as: version)
+        case .map(let items):
+            version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writeItems("*", items.count, items, as: version)
+        case .strings(let strings):
+            writeNumber("*", Int64(strings.count))
+            for string in strings { write(.string(string), as: version) }
+        case .pairs(let items): version == .resp3 ? writePairs(items, as: version) : writeItems("*", items.count, items, as: version)
+        case .keyed(let items): version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writePairs(items, as: version)
+        case .push(let items): writeItems(version == .resp3 ? ">" : "*", items.count, items, as: version)
+        case .set(let items): writeItems(version == .resp3 ? "~" : "*", items.count, items, as: version)
+        }
+    }
+
+    package mutating func writeNumber(_ type: StaticString, _ value: Int64) {
+        writeStaticString(type)
+        writeString(String(value))
+        writeStaticString("\r\n")
+    }
+
+    private mutating func writeBulk(_ bytes: [UInt8]) {
+        writeNumber("$", Int64(bytes.count))
+        writeBytes(bytes)
+        writeStaticString("\r\n")
+    }
+
+    package mutating func writeError(_ text: String) { writeLine("-", text) }
+
+    package mutating func writeError(_ code: StaticString, _ text: String) {
+        writeStaticString("-")
+        writeStaticString(code)
+        writeLine(" ", text)
+    }
+
+    private mutating func writeText(_ text: String) {
+        writeNumber("$", Int64(text.utf8.count))
+        writeString(text)
+        writeStaticString("\r\n")
+    }
+
+    /// Replaces line breaks by spaces. A line break would end the reply early, and the rest of the text would be read as further replies.
+    private mutating func writeLine(_ type: StaticString, _ text: String) {
+        writeStaticString(type)
+        if text.isOneLine {
+            writeString(text)
+        } else {
+            writeBytes(text.utf8.map { $0 == UInt8(ascii: "\r") || $0 == UInt8(ascii: "\n") ? UInt8(ascii: " ") : $0 })
+        }
+        writeStaticString("\r\n")
+    }
+
+    private mutating func writePairs(_ items: [Reply], as version: ProtocolVersion) {
+        writeNumber("*", Int64(items.count / 2))
+        for index in stride(from: 0, to: items.count - 1, by: 2) {
+            writeStaticString("*2\r\n")
+            write(items[index], as: version)
+            write(items[index + 1], as: version)
+        }
+    }
+
+    private mutating func writeItems(_ type: StaticString, _ count: Int, _ items: [Reply], as version: ProtocolVersion) {
+        writeNumber(type, Int64(count))
+        for item in items { write(item, as: version) }
+    }
+}
+
+extension String {
+    /// Looks at the bytes in place if they are contiguous, as they nearly always are. Refusals come in floods, so this has to be fast.
+    fileprivate var isOneLine: Bool {
+        let isInPlace = utf8.withContiguousStorageIfAvailable { !$0.contains(UInt8(ascii: "\r")) && !$0.contains(UInt8(ascii: "\n")) }
+        return isInPlace ?? utf8.allSatisfy { $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }
+    }
+}

@@ -1,0 +1,164 @@
+/// The bytes are not RESP. The client is told so and closed, since nothing shows where its next request begins.
+package struct ProtocolError: Error, Hashable {
+    package let text: String
+}
+
+/// The position of an argument, relative to the first byte of the buffer behind its `Arguments`.
+struct ArgumentSpan {
+    let start: UInt32
+    let count: UInt32
+}
+
+/// Finds the arguments of one request in place. It remembers how far it has read, so that a request that arrives in many pieces is scanned
+/// only once.
+///
+///     request = "*" count CRLF { "$" length CRLF bytes CRLF }   an array of bulk strings, or
+///               words LF                                        an inline command
+package struct RequestScanner {
+    package enum Progress {
+        /// The rest has not arrived yet.
+        case incomplete
+        /// Nothing to answer: an empty line or an empty array.
+        case empty
+        case request
+    }
+
+    /// A request beyond one of these is a protocol error.
+    package struct Limits: Hashable, Sendable {
+        package var requestBytesMax: Int = 64 << 20
+        package var argumentsMax: Int = 1 << 20
+        package var inlineBytesMax: Int = 64 << 10
+
+        package init() {}
+    }
+
+    private enum Stage {
+        case start
+        case inline
+        case bulkHeader
+        case bulk(length: Int)
+    }
+
+    private let limits: Limits
+    /// The client has not authenticated itself yet, and gets no room for more than it needs for that.
+    package var isRestricted = false
+    private var stage = Stage.start
+    /// The number of bulk strings that are still to come.
+    private var missing = 0
+    /// The number of bytes of an inline command that have been searched for a line feed in vain.
+    private var searched = 0
+    /// An inline command's arguments without their quotes. `spans` then refers to these bytes.
+    private var inlineBytes: [UInt8]?
+    private var spans: [ArgumentSpan] = []
+    /// The number of bytes parsed so far, from the request's first one. Once the request is complete, this is its length.
+    package private(set) var position = 0
+
+    private static let restrictedArgumentsMax = 10
+    private static let restrictedBytesMax = 16_384
+
+    package init(limits: Limits = Limits()) { self.limits = limits }
+
+    /// `bytes` starts with the request's first byte, and includes everything that earlier calls were given.
+    package mutating func scan(_ bytes: UnsafeRawBufferPointer) throws(ProtocolError) -> Progress {
+        while true {
+            switch stage {
+            case .start:
+                guard let first = bytes.first else { return .incomplete }
+                guard first == UInt8(ascii: "*") else {
+                    stage = .inline
+                    continue
+                }
+                guard let count = try number(in: bytes, of: "multibulk", tooLong: "mbulk") else { return .incomplete }
+                guard count <= (isRestricted ? Self.restrictedArgumentsMax : limits.argumentsMax) else {
+                    throw ProtocolError(text: "invalid multibulk length")
+                }
+                if count <= 0 { return .empty }
+                missing = count
+                stage = .bulkHeader
+            case .inline:
+                return try scanLine(bytes)
+            case .bulkHeader:
+                guard position < bytes.count else { return .incomplete }
+                guard bytes[position] == UInt8(ascii: "$") else { throw Self.notABulk(bytes[position]) }
+                guard let length = try number(in: bytes, of: "bulk", tooLong: "bulk") else { return .incomplete }
+                guard length >= 0, length <= (isRestricted ? Self.restrictedBytesMax : limits.requestBytesMax) else {
+                    throw ProtocolError(text: "invalid bulk length")
+                }
+                guard position + length + 2 <= limits.requestBytesMax else {
+                    throw ProtocolError(text: "request of more than \(limits.requestBytesMax) bytes")
+                }
+                stage = .bulk(length: length)
+            case .bulk(let length):
+                let end = position + length
+                guard bytes.count >= end + 2 else { return .incomplete }
+                guard bytes[end] == UInt8(ascii: "\r"), bytes[end + 1] == UInt8(ascii: "\n") else {
+                    throw ProtocolError(text: "expected CRLF after a bulk string")
+                }
+                spans.append(ArgumentSpan(start: UInt32(position), count: UInt32(length)))
+                position = end + 2
+                missing -= 1
+                if missing == 0 { return .request }
+                stage = .bulkHeader
+            }
+        }
+    }
+
+    /// Passes on the arguments of a complete request. `bytes` must be those that were given to `scan`.
+    package func withArguments<Result>(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Result) -> Result {
+        if let inlineBytes {
+            return inlineBytes.withUnsafeBytes { body(Arguments(bytes: $0, spans: spans)) }
+        }
+        return body(Arguments(bytes: bytes, spans: spans))
+    }
+
+    package mutating func reset() {
+        stage = .start
+        missing = 0
+        searched = 0
+        inlineBytes = nil
+        position = 0
+        spans.removeAll(keepingCapacity: spans.count <= 64)
+    }
+
+    /// The number that follows the byte at `position`, up to its CRLF; nil while the rest is missing.
+    private mutating func number(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError) -> Int? {
+        let digits = position + 1
+        // The longest valid number has 20 characters, so a longer one without an end is an error.
+        let searchEnd = min(bytes.count, digits + 32)
+        var end = digits
+        while end < searchEnd, bytes[end] != UInt8(ascii: "\r") { end += 1 }
+        if end == searchEnd {
+            if end - digits == 32 { throw ProtocolError(text: "too big \(tooLong) count string") }
+            return nil
+        }
+        guard end + 1 < bytes.count else { return nil }
+        guard bytes[end + 1] == UInt8(ascii: "\n"),
+            let value = Int64(digits: UnsafeRawBufferPointer(rebasing: bytes[digits..<end]))
+        else { throw ProtocolError(text: "invalid \(noun) length") }
+        position = end + 2
+        return Int(value)
+    }
+
+    private mutating func scanLine(_ bytes: UnsafeRawBufferPointer) throws(ProtocolError) -> Progress {
+        let searchEnd = min(bytes.count, limits.inlineBytesMax)
+        var end = searched
+        while end < searchEnd, bytes[end] != UInt8(ascii: "\n") { end += 1 }
+        searched = end
+        guard end < searchEnd else {
+            if end == limits.inlineBytesMax { throw ProtocolError(text: "too big inline request") }
+            return .incomplete
+        }
+        position = end + 1
+        let hasReturn = end > 0 && bytes[end - 1] == UInt8(ascii: "\r")
+        let line = UnsafeRawBufferPointer(rebasing: bytes[..<(hasReturn ? end - 1 : end)])
+        guard let words = InlineWords(line) else { throw ProtocolError(text: "unbalanced quotes in request") }
+        if words.spans.isEmpty { return .empty }
+        inlineBytes = words.bytes
+        spans = words.spans
+        return .request
+    }
+
+    private static func notABulk(_ byte: UInt8) -> ProtocolError {
+        ProtocolError(text: "expected '$', got '\(Character(UnicodeScalar(byte)))'")
+    }
+}

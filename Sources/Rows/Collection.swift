@@ -1,0 +1,103 @@
+/// What a key's row says of a hash, set, sorted set, list or stream. Each element has a row of its own.
+package struct Collection: Hashable, Sendable {
+    /// The numbers are part of the disk format.
+    package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
+        case hash = 1
+        case set = 2
+        case sortedSet = 3
+        case list = 4
+        case stream = 5
+
+        /// Elements that are found by their own bytes.
+        package var hasMembers: Bool { self == .hash || self == .set || self == .sortedSet }
+    }
+
+    package let kind: Kind
+    /// Names the elements. No other collection of the shard ever has the same number.
+    package var id: UInt64
+    /// As clients count: a member of a sorted set counts once, though it has several rows.
+    package var count: UInt64 = 0
+    /// The sum of the checksums of all elements. So the row of the key says which elements there have to be.
+    package var hash: UInt64 = 0
+    /// Further numbers, by kind.
+    package var details: [UInt64] = []
+
+    package init(kind: Kind, id: UInt64) {
+        self.kind = kind
+        self.id = id
+    }
+}
+
+/// What a key can have: a string or a collection. The numbers are those of the file.
+package enum KeyKind: UInt8, Hashable, Sendable, CaseIterable {
+    case string = 0
+    case hash = 1
+    case set = 2
+    case sortedSet = 3
+    case list = 4
+    case stream = 5
+
+    package init(_ kind: Collection.Kind?) { self = kind.flatMap { KeyKind(rawValue: $0.rawValue) } ?? .string }
+
+    /// As `TYPE` says it.
+    package var name: String {
+        switch self {
+        case .string: "string"
+        case .hash: "hash"
+        case .set: "set"
+        case .sortedSet: "zset"
+        case .list: "list"
+        case .stream: "stream"
+        }
+    }
+
+    package init?(name: String) {
+        guard let kind = Self.allCases.first(where: { $0.name == name }) else { return nil }
+        self = kind
+    }
+}
+
+/// The row's value is text, so that SQL can read it: the numbers above in their order, with spaces between them.
+extension Collection {
+    package var bytes: [UInt8] { [UInt8](numbers: [id, count, hash] + details) }
+
+    /// Nil for what `bytes` never returns.
+    package init?(kind: Kind, bytes: [UInt8]) {
+        guard let numbers = [UInt64](text: bytes), numbers.count >= 3 else { return nil }
+        self.init(kind: kind, id: numbers[0])
+        (count, hash, details) = (numbers[1], numbers[2], Array(numbers[3...]))
+    }
+}
+
+/// Numbers as text, with a space between two.
+extension [UInt8] {
+    package init(numbers: [UInt64]) {
+        self = []
+        reserveCapacity(48)
+        for number in numbers {
+            if !isEmpty { append(UInt8(ascii: " ")) }
+            append(contentsOf: String(number).utf8)
+        }
+    }
+}
+
+extension [UInt64] {
+    /// Nil for what is no such text.
+    package init?(text: [UInt8]) {
+        self = []
+        var number: UInt64 = 0
+        for byte in text {
+            if byte == UInt8(ascii: " ") {
+                append(number)
+                number = 0
+            } else {
+                guard UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte else { return nil }
+                number = number &* 10 &+ UInt64(byte - UInt8(ascii: "0"))
+            }
+        }
+        append(number)
+    }
+}
+
+/// A command for one kind of value met another one. It has changed nothing.
+package struct WrongKind: Error { package init() {} }

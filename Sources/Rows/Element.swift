@@ -1,0 +1,84 @@
+import Hashing
+
+/// A row of a collection. Its subkey names it within the collection, and orders it there. The first byte of a subkey says what the row is.
+package struct Element: Hashable, Sendable {
+    package let subkey: [UInt8]
+    package let value: [UInt8]
+
+    package init(subkey: [UInt8], value: [UInt8]) {
+        self.subkey = subkey
+        self.value = value
+    }
+
+    /// Part of the disk format: it must never change.
+    package static func checksum(_ subkey: [UInt8], _ value: [UInt8]) -> UInt64 { Checksum.of(value, seed: Checksum.of(subkey, seed: 1)) }
+}
+
+/// The subkeys from `lower` on that are below `upper`, in their order or against it.
+package struct ElementRange: Hashable, Sendable {
+    package var lower: [UInt8]
+    package var upper: [UInt8]
+    package var isReversed: Bool
+
+    package init(from lower: [UInt8], to upper: [UInt8], isReversed: Bool = false) {
+        self.lower = lower
+        self.upper = upper
+        self.isReversed = isReversed
+    }
+
+    /// All subkeys that begin with `prefix`, whose last byte is below 255.
+    package init(under prefix: [UInt8], isReversed: Bool = false) {
+        var end = prefix
+        end[end.count - 1] += 1
+        self.init(from: prefix, to: end, isReversed: isReversed)
+    }
+
+    package var isEmpty: Bool { !lower.precedes(upper) }
+
+    /// The part of the range after `subkey`, in the range's direction.
+    package func following(_ subkey: [UInt8]) -> ElementRange {
+        isReversed ? ElementRange(from: lower, to: subkey, isReversed: true) : ElementRange(from: subkey + [0], to: upper)
+    }
+
+    /// The part up to a subkey and with it, in the range's direction.
+    package func through(_ subkey: [UInt8]) -> ElementRange {
+        isReversed ? ElementRange(from: subkey, to: upper, isReversed: true) : ElementRange(from: lower, to: subkey + [0])
+    }
+}
+
+extension [UInt8] {
+    /// By bytes, and a prefix comes first: SQLite's order of blobs.
+    package func precedes(_ other: [UInt8]) -> Bool {
+        withUnsafeBytes { left in
+            other.withUnsafeBytes { right in
+                let common = Swift.min(left.count, right.count)
+                var offset = 0
+                while offset + 8 <= common {
+                    let one = UInt64(bigEndian: left.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+                    let two = UInt64(bigEndian: right.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
+                    if one != two { return one < two }
+                    offset += 8
+                }
+                while offset < common {
+                    if left[offset] != right[offset] { return left[offset] < right[offset] }
+                    offset += 1
+                }
+                return left.count < right.count
+            }
+        }
+    }
+
+    /// Of two keys, the one with the smaller number comes first. Missing bytes count as 0.
+    var leadingNumber: UInt64 {
+        count >= 8 ? orderedNumber() : reduce(0) { $0 << 8 | UInt64($1) } << (8 * UInt64(8 - count))
+    }
+
+    /// Eight bytes, so that the order of the bytes is that of the numbers.
+    package init(ordered number: UInt64) { self = Swift.withUnsafeBytes(of: number.bigEndian) { [UInt8]($0) } }
+
+    /// The number that `init(ordered:)` has written at `offset`; 0 where there are not enough bytes.
+    package func orderedNumber(at offset: Int = 0) -> UInt64 {
+        guard offset >= 0, offset + 8 <= count else { return 0 }
+        return withUnsafeBytes { UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
+    }
+}

@@ -1,0 +1,80 @@
+/// The elements of one collection, seen through layers of changes over a base. Newer changes hide older ones.
+package struct LayeredElements {
+    /// Newest first.
+    private let layers: [SortedMap]
+
+    package init(_ layers: [SortedMap]) { self.layers = layers }
+
+    /// Nil if no layer knows the subkey.
+    package func change(at subkey: [UInt8]) -> [UInt8]?? {
+        for layer in layers { if let value = layer[subkey] { return .some(value) } }
+        return nil
+    }
+
+    /// The first elements of the range. `base` reads the base, at most as many as it is told.
+    package func elements(
+        in range: ElementRange, limit: Int, base: (ElementRange, Int) throws -> [Element]
+    ) rethrows -> [Element] {
+        guard limit > 0, !range.isEmpty else { return [] }
+        guard !layers.isEmpty else { return try base(range, limit) }
+        var found: [Element] = []
+        var rest = range
+        var pageLimit = limit
+        while true {
+            let page = try base(rest, pageLimit)
+            // After a full page the base may have more, after its last element.
+            let isLast = page.count < pageLimit
+            let covered = isLast ? rest : rest.through(page[page.count - 1].subkey)
+            merge(page, in: covered, limit: limit, into: &found)
+            if isLast || found.count >= limit { return found }
+            rest = rest.following(page[page.count - 1].subkey)
+            if rest.isEmpty { return found }
+            // Many elements of the base may have gone.
+            pageLimit = max(pageLimit, min(2 * pageLimit, 1024))
+        }
+    }
+
+    /// A layer, by its index, and the next entry that it has in the range. Entries are compared where they stand: copying them costs more than all the rest.
+    private struct Source {
+        let layer: Int
+        var cursor: SortedMap.Cursor
+    }
+
+    private func merge(_ page: [Element], in range: ElementRange, limit: Int, into found: inout [Element]) {
+        var sources = layers.indices.compactMap { index in layers[index].cursor(in: range).map { Source(layer: index, cursor: $0) } }
+        var rest = page[...]
+        while found.count < limit {
+            guard !sources.isEmpty else {
+                found.append(contentsOf: rest.prefix(limit - found.count))
+                return
+            }
+            // Of equal keys the newest counts, which comes first.
+            var next = 0
+            for index in sources.indices.dropFirst() where comes(sources[index], before: sources[next], range) { next = index }
+            let key = layers[sources[next].layer].key(at: sources[next].cursor)
+            while let element = rest.first, comes(element.subkey, before: key, range) {
+                found.append(element)
+                rest.removeFirst()
+                if found.count == limit { return }
+            }
+            if rest.first?.subkey == key { rest.removeFirst() }
+            if let value = layers[sources[next].layer].value(at: sources[next].cursor) { found.append(Element(subkey: key, value: value)) }
+            let start = sources[next].cursor.start
+            for index in sources.indices.reversed() where sources[index].cursor.start == start {
+                let layer = layers[sources[index].layer]
+                guard index == next || layer.key(at: sources[index].cursor) == key else { continue }
+                if !layer.advance(&sources[index].cursor, isReversed: range.isReversed) { sources.remove(at: index) }
+            }
+        }
+    }
+
+    private func comes(_ source: Source, before other: Source, _ range: ElementRange) -> Bool {
+        let (start, otherStart) = (source.cursor.start, other.cursor.start)
+        if start != otherStart { return range.isReversed ? start > otherStart : start < otherStart }
+        return comes(layers[source.layer].key(at: source.cursor), before: layers[other.layer].key(at: other.cursor), range)
+    }
+
+    private func comes(_ subkey: [UInt8], before other: [UInt8], _ range: ElementRange) -> Bool {
+        range.isReversed ? other.precedes(subkey) : subkey.precedes(other)
+    }
+}

@@ -1,0 +1,178 @@
+/// The reference table: rows in memory. Tests compare SQLite's results with it.
+package struct MemoryRows: Rows, Sendable {
+    package struct Row: Hashable, Sendable {
+        package let id: UInt64
+        package let key: [UInt8]
+        /// Of a collection, its bytes.
+        package var value: [UInt8]
+        package var kind: Collection.Kind?
+        package let createdSlot: UInt64
+        package var modifiedSlot: UInt64
+        package var expiresAt: UInt64?
+    }
+
+    package private(set) var time: UInt64 = 0
+
+    /// Ascending by id.
+    package private(set) var rows: [Row] = []
+    package private(set) var largestID: UInt64 = 0
+    package private(set) var others = OtherDatabases()
+    /// Only for lookups. Its order changes from run to run, so nothing iterates over it.
+    private var ids: [[UInt8]: UInt64] = [:]
+    private var elements: [UInt64: SortedMap] = [:]
+
+    package init() {}
+
+    package var count: UInt64 { UInt64(rows.count) }
+
+    package func row(of key: [UInt8]) -> Row? { index(of: key).map { rows[$0] } }
+
+    package mutating func advance(to time: UInt64) { self.time = max(self.time, time) }
+
+    package mutating func forgetTime() { time = 0 }
+
+    package func value(of key: [UInt8]) throws -> [UInt8]? {
+        guard let row = existing(key) else { return nil }
+        guard row.kind == nil else { throw WrongKind() }
+        return row.value
+    }
+
+    package func length(of key: [UInt8]) throws -> Int? { try value(of: key)?.count }
+
+    package func state(of key: [UInt8]) -> KeyState? {
+        existing(key).map { KeyState(modifiedSlot: $0.modifiedSlot, expiresAt: $0.keyExpiresAt, kind: $0.kind) }
+    }
+
+    package mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) {
+        put(key, .string(value), expiry, slot)
+    }
+
+    private mutating func put(_ key: [UInt8], _ content: RowContent, _ expiry: Expiry, _ slot: UInt64) {
+        var keyExpiresAt: UInt64? = if case .at(let instant) = expiry { instant } else { nil }
+        let kind = content.kind
+        if let index = self.index(of: key) {
+            if isDue(rows[index].keyExpiresAt, at: time) || rows[index].kind != kind {
+                _ = remove(key)
+            } else {
+                if expiry == .unchanged { keyExpiresAt = rows[index].keyExpiresAt }
+                let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
+                rows[index].value = value
+                rows[index].modifiedSlot = slot
+                rows[index].expiresAt = expiresAt
+                return
+            }
+        }
+        let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
+        largestID += 1
+        others.add(1, of: key)
+        ids[key] = largestID
+        rows.append(
+            Row(id: largestID, key: key, value: value, kind: kind, createdSlot: slot, modifiedSlot: slot, expiresAt: expiresAt))
+    }
+
+    package mutating func remove(_ key: [UInt8]) -> Bool {
+        guard let index = self.index(of: key) else { return false }
+        if let collection = rows[index].collection { removeElements(of: collection) }
+        return removeRow(key, index)
+    }
+
+    private mutating func removeRow(_ key: [UInt8], _ index: Int) -> Bool {
+        let existed = !isDue(rows[index].keyExpiresAt, at: time)
+        others.add(-1, of: key)
+        ids[key] = nil
+        rows.remove(at: index)
+        return existed
+    }
+
+    package mutating func removeAll() {
+        elements = [:]
+        ids = [:]
+        rows = []
+        others = OtherDatabases()
+    }
+
+    private func existing(_ key: [UInt8]) -> Row? { row(of: key).flatMap { isDue($0.keyExpiresAt, at: time) ? nil : $0 } }
+
+    package func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: [UInt8])] {
+        guard id < largestID else { return [] }
+        return rows[firstIndex(notBelow: id + 1)...].prefix(max(limit, 0)).map { ($0.id, $0.key) }
+    }
+
+    private func index(of key: [UInt8]) -> Int? { ids[key].map(firstIndex(notBelow:)) }
+
+    private func firstIndex(notBelow id: UInt64) -> Int {
+        var low = 0
+        var high = rows.count
+        while low < high {
+            let middle = (low + high) / 2
+            if rows[middle].id < id { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
+
+extension MemoryRows.Row {
+    fileprivate var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, value) }
+
+    fileprivate var collection: Collection? { kind.flatMap { Collection(kind: $0, bytes: value) } }
+}
+
+extension MemoryRows {
+    package func collection(of key: [UInt8]) throws -> Collection? {
+        guard let row = existing(key) else { return nil }
+        guard let collection = row.collection else { throw WrongKind() }
+        return collection
+    }
+
+    package func element(at subkey: [UInt8], of collection: UInt64) -> [UInt8]? { elements[collection]?[subkey] ?? nil }
+
+    package func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] {
+        guard let all = elements[collection] else { return [] }
+        var found: [Element] = []
+        var position = all.position(notBelow: range.isReversed ? range.upper : range.lower)
+        if range.isReversed { position = all.before(position) }
+        while found.count < limit, let entry = all.entry(at: position),
+            range.isReversed ? !entry.key.precedes(range.lower) : entry.key.precedes(range.upper)
+        {
+            if let value = entry.value { found.append(Element(subkey: entry.key, value: value)) }
+            position = range.isReversed ? all.before(position) : all.after(position)
+        }
+        return found
+    }
+
+    /// With the numbers of their collections.
+    package var allElements: [(collection: UInt64, element: Element)] {
+        elements.flatMap { collection, elements in
+            elements.entries.compactMap { entry in entry.value.map { (collection, Element(subkey: entry.key, value: $0)) } }
+        }
+    }
+
+    package var nextCollection: UInt64 { largestID + 1 }
+
+    package mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) {
+        put(key, .collection(collection), expiry, slot)
+    }
+
+    package mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) {
+        elements[collection, default: SortedMap()].update(value, for: subkey)
+    }
+
+    package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) { elements[collection]?.removeValue(for: subkey) }
+
+    package mutating func release(_ key: [UInt8]) {
+        if let index = self.index(of: key) { _ = removeRow(key, index) }
+    }
+
+    package mutating func removeElements(of collection: Collection) { elements[collection.id] = nil }
+}
+
+extension MemoryRows: Hashable {
+    package static func == (left: MemoryRows, right: MemoryRows) -> Bool {
+        left.largestID == right.largestID && left.time == right.time && left.rows == right.rows && left.elements == right.elements
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(largestID)
+        hasher.combine(rows)
+    }
+}

@@ -1,0 +1,115 @@
+package typealias Bytes = [UInt8]
+/// A key as it is stored: see `Database`.
+package typealias Key = [UInt8]
+
+/// The most rows or elements that one page of a scan looks at, whatever count the client asks for.
+package let scanCountMax: Int = 4096
+
+/// The keys and values of one shard, as queries see them.
+///
+/// A key whose time has come does not exist any more, though its row stays until `remove` is called for it.
+package protocol ReadableRows {
+    /// The log's time, in milliseconds since 1970. It never goes back.
+    var time: UInt64 { get }
+    /// Throws `WrongKind` if the key has a collection.
+    func value(of key: [UInt8]) throws -> [UInt8]?
+    /// The length of the value in bytes; nil if the key does not exist. Throws `WrongKind` if the key has a collection.
+    func length(of key: [UInt8]) throws -> Int?
+    /// Nil if the key does not exist.
+    func state(of key: [UInt8]) throws -> KeyState?
+    /// The keys of rows with ids above `id`, ascending by id. These may include keys that have expired and are not removed yet.
+    func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])]
+    /// Includes keys that have expired and are not removed yet.
+    var count: UInt64 { get }
+    /// The same by database.
+    var others: OtherDatabases { get }
+    /// The largest id ever assigned. It never decreases, so that ids are the same on every replica.
+    var largestID: UInt64 { get }
+
+    /// Nil if the key does not exist. Throws `WrongKind` if it has a string.
+    func collection(of key: [UInt8]) throws -> Collection?
+    func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]?
+    /// The first elements of the range, at most `limit`.
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
+    /// The number of the next collection that is made.
+    var nextCollection: UInt64 { get }
+}
+
+/// The same rows, as the state machine changes them. A node keeps them in SQLite, and the reference table in memory.
+package protocol Rows: ReadableRows {
+    mutating func advance(to time: UInt64)
+    /// No key counts as expired until the next `advance`, which has to follow within the same command.
+    mutating func forgetTime()
+    /// If the key exists, replaces its value, expiry and modified slot; the row keeps its id and created slot. Otherwise inserts a row with
+    /// the id `largestID + 1`.
+    mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws
+    /// False if the key did not exist. A collection goes with its elements, at a cost that does not grow with their number.
+    mutating func remove(_ key: [UInt8]) throws -> Bool
+    /// Removes all rows at once, however many there are.
+    mutating func removeAll()
+    /// Removes the rows of one database.
+    mutating func removeAll(in database: Database) throws
+
+    /// Writes a collection's row as the other `put` does. If the key exists, it has this collection already.
+    mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws
+    mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) throws
+    mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws
+    /// Removes a collection's row, and leaves its elements for another key.
+    mutating func release(_ key: [UInt8]) throws
+    /// Removes the elements of a collection whose row has been released.
+    mutating func removeElements(of collection: Collection)
+}
+
+extension Rows {
+    /// Writes a value that never expires.
+    package mutating func put(_ key: [UInt8], _ value: [UInt8], slot: UInt64) throws { try put(key, value, expiry: .never, slot: slot) }
+
+    package mutating func removeAll(in database: Database) throws {
+        let size = size(of: database)
+        if size == count { return removeAll() }
+        if size > 0 { try removeEach(in: database) }
+    }
+
+    mutating func removeEach(in database: Database) throws {
+        var page = try keys(after: 0, limit: scanCountMax)
+        while let last = page.last {
+            for row in page where Database(of: row.key) == database { _ = try remove(row.key) }
+            page = try keys(after: last.id, limit: scanCountMax)
+        }
+    }
+}
+
+extension ReadableRows {
+    package func size(of database: Database) -> UInt64 {
+        database == .first ? count &- UInt64(bitPattern: others.total) : UInt64(bitPattern: others[database])
+    }
+
+    /// `state` is that of the key.
+    package func content(of key: [UInt8], _ state: KeyState?) throws -> RowContent? {
+        guard let state else { return nil }
+        return try state.kind == nil ? value(of: key).map { .string($0) } : collection(of: key).map { .collection($0) }
+    }
+}
+
+/// What the row of a key holds.
+package enum RowContent: Hashable, Sendable {
+    case string([UInt8])
+    case collection(Collection)
+
+    package var kind: Collection.Kind? { if case .collection(let collection) = self { collection.kind } else { nil } }
+}
+
+package struct KeyState: Hashable, Sendable {
+    /// The slot of the last command that wrote the key.
+    package let modifiedSlot: UInt64
+    /// In milliseconds since 1970; nil if the key does not expire.
+    package let expiresAt: UInt64?
+    /// Nil for a string.
+    package let kind: Collection.Kind?
+
+    package init(modifiedSlot: UInt64, expiresAt: UInt64?, kind: Collection.Kind? = nil) {
+        self.modifiedSlot = modifiedSlot
+        self.expiresAt = expiresAt
+        self.kind = kind
+    }
+}

@@ -1,0 +1,63 @@
+/// The score of a member of a sorted set.
+package struct Score: Hashable, Sendable {
+    package let number: Double
+
+    package init(_ number: Double) { self.number = number }
+
+    /// An operand holds a score's bits. NaN can't be ordered, and counts as 0.
+    package init(operand: Int64) {
+        let number = Double(bitPattern: UInt64(bitPattern: operand))
+        self.number = number.isNaN ? 0 : number
+    }
+
+    package var operand: Int64 { Int64(bitPattern: number.bitPattern) }
+
+    /// The value of a member's element.
+    package var bytes: [UInt8] { [UInt8](ordered: number.bitPattern) }
+
+    package init(bytes: [UInt8]) { number = Double(bitPattern: bytes.orderedNumber()) }
+
+    /// A number that sorts as the score does. Both zeros have the same one.
+    package var order: UInt64 {
+        let bits = (number == 0 ? 0 : number).bitPattern
+        return bits >> 63 == 1 ? ~bits : bits | 1 << 63
+    }
+
+    package init(order: UInt64) { number = Double(bitPattern: order >> 63 == 1 ? order ^ 1 << 63 : ~order) }
+
+    /// The shortest digits that stand for this score and no other, in Redis's form.
+    package var text: [UInt8] { [UInt8](description.utf8) }
+}
+
+extension Score: CustomStringConvertible {
+    package var description: String {
+        if number.isInfinite { return number < 0 ? "-inf" : "inf" }
+        if number == number.rounded(), abs(number) < 0x1p63 { return number.sign == .minus && number == 0 ? "-0" : String(Int64(number)) }
+        let (digits, power) = Self.decimal(abs(number))
+        let sign = number < 0 ? "-" : ""
+        let exponent = power + digits.count - 1
+        if power >= 0, exponent < digits.count + 7 { return sign + digits + String(repeating: "0", count: power) }
+        if power < 0, power > -7 || abs(exponent) < 4 {
+            let whole = digits.count + power
+            if whole <= 0 { return "\(sign)0.\(String(repeating: "0", count: -whole))\(digits)" }
+            return "\(sign)\(digits.prefix(whole)).\(digits.dropFirst(whole))"
+        }
+        let rest = digits.dropFirst()
+        return "\(sign)\(digits.prefix(1))\(rest.isEmpty ? "" : ".")\(rest)e\(exponent < 0 ? "-" : "+")\(abs(exponent))"
+    }
+
+    /// The shortest digits, without zeros at the ends, and the power of ten of the last one.
+    private static func decimal(_ number: Double) -> (digits: String, power: Int) {
+        let parts = "\(number)".split(separator: "e")
+        var power = parts.count > 1 ? Int(parts[1]) ?? 0 : 0
+        let halves = parts[0].split(separator: ".", omittingEmptySubsequences: false)
+        var digits = halves.joined()
+        if halves.count > 1 { power -= halves[1].count }
+        while digits.count > 1, digits.last == "0" {
+            digits.removeLast()
+            power += 1
+        }
+        while digits.count > 1, digits.first == "0" { digits.removeFirst() }
+        return (digits, power)
+    }
+}

@@ -1,0 +1,187 @@
+/// Elements by place, in the order of the places. They stand in blocks, so that a change moves only a few of them.
+///
+/// It is not generic: other modules call it for each element, and would call a generic one unspecialized.
+package struct SortedMap: Sendable {
+    /// Nil is an element that has gone.
+    package typealias Value = [UInt8]?
+    package typealias Entry = (key: [UInt8], value: Value)
+
+    /// Where an entry stands, until the next change.
+    package struct Position: Hashable {
+        fileprivate var block: Int
+        fileprivate var offset: Int
+    }
+
+    /// The numbers that the keys begin with stand side by side. Most keys differ in them, and a search reads few of the others.
+    fileprivate struct Block: Sendable {
+        private(set) var entries: [Entry]
+        private(set) var starts: [UInt64]
+
+        init(_ entries: some Sequence<Entry>) {
+            self.entries = Array(entries)
+            starts = self.entries.map(\.key.leadingNumber)
+        }
+
+        mutating func set(_ value: Value, at offset: Int) { entries[offset].value = value }
+
+        mutating func insert(_ entry: Entry, at offset: Int) {
+            entries.insert(entry, at: offset)
+            starts.insert(entry.key.leadingNumber, at: offset)
+        }
+
+        mutating func remove(at offset: Int) {
+            entries.remove(at: offset)
+            starts.remove(at: offset)
+        }
+
+        /// Removes and returns the entries from `offset` on.
+        mutating func removeRest(from offset: Int) -> Block {
+            let rest = Block(entries[offset...])
+            entries.removeLast(rest.entries.count)
+            starts.removeLast(rest.entries.count)
+            return rest
+        }
+    }
+
+    private var blocks: [Block] = []
+    /// What the last key of each block begins with.
+    private var ends: [UInt64] = []
+    package private(set) var count = 0
+
+    private static var blockMax: Int { 128 }
+
+    package init() {}
+
+    package subscript(_ key: [UInt8]) -> Value? {
+        let position = position(notBelow: key)
+        guard let entry = entry(at: position), entry.key == key else { return nil }
+        return entry.value
+    }
+
+    /// Returns the earlier value, if there was one.
+    @discardableResult
+    package mutating func update(_ value: Value, for key: [UInt8]) -> Value? {
+        guard !blocks.isEmpty else {
+            blocks = [Block(CollectionOfOne((key: key, value: value)))]
+            ends = [key.leadingNumber]
+            count = 1
+            return nil
+        }
+        var position = position(notBelow: key)
+        if let entry = entry(at: position), entry.key == key {
+            blocks[position.block].set(value, at: position.offset)
+            return entry.value
+        }
+        // A key between two blocks, or after the last one, goes to the end of the earlier block.
+        if position.offset == 0, position.block > 0 {
+            position = Position(block: position.block - 1, offset: blocks[position.block - 1].entries.count)
+        }
+        blocks[position.block].insert((key, value), at: position.offset)
+        count += 1
+        noteEnd(of: position.block)
+        if blocks[position.block].entries.count > Self.blockMax { split(position.block, at: position.offset) }
+        return nil
+    }
+
+    @discardableResult
+    package mutating func removeValue(for key: [UInt8]) -> Value? {
+        let position = position(notBelow: key)
+        guard let entry = entry(at: position), entry.key == key else { return nil }
+        blocks[position.block].remove(at: position.offset)
+        if blocks[position.block].entries.isEmpty {
+            blocks.remove(at: position.block)
+            ends.remove(at: position.block)
+        } else {
+            noteEnd(of: position.block)
+        }
+        count -= 1
+        return entry.value
+    }
+
+    /// Keys often come in their order. Then the full block stays full, and the next one begins with the new key.
+    private mutating func split(_ block: Int, at offset: Int) {
+        let count = blocks[block].entries.count
+        blocks.insert(blocks[block].removeRest(from: offset == count - 1 ? offset : count / 2), at: block + 1)
+        ends.insert(ends[block], at: block + 1)
+        noteEnd(of: block)
+    }
+
+    private mutating func noteEnd(of block: Int) { ends[block] = blocks[block].starts[blocks[block].starts.count - 1] }
+
+    // MARK: Order
+
+    /// The position of the first entry whose key is not below `key`. If there is none, the position after the last entry.
+    package func position(notBelow key: [UInt8]) -> Position {
+        let start = key.leadingNumber
+        let block = Self.firstIndex(in: ends, notBelow: start) { blocks[$0].entries[blocks[$0].entries.count - 1].key.precedes(key) }
+        guard block < blocks.count else { return Position(block: block, offset: 0) }
+        let offset = Self.firstIndex(in: blocks[block].starts, notBelow: start) { blocks[block].entries[$0].key.precedes(key) }
+        return Position(block: block, offset: offset)
+    }
+
+    /// `isBelow` decides between equal numbers.
+    private static func firstIndex(in numbers: [UInt64], notBelow number: UInt64, isBelow: (Int) -> Bool) -> Int {
+        var low = 0
+        var high = numbers.count
+        while low < high {
+            let middle = (low + high) / 2
+            if numbers[middle] < number || numbers[middle] == number && isBelow(middle) { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
+    /// Nil after the last entry, and before the first.
+    package func entry(at position: Position) -> Entry? {
+        guard position.block >= 0, position.block < blocks.count else { return nil }
+        return blocks[position.block].entries[position.offset]
+    }
+
+    package func after(_ position: Position) -> Position {
+        position.offset + 1 < blocks[position.block].entries.count
+            ? Position(block: position.block, offset: position.offset + 1) : Position(block: position.block + 1, offset: 0)
+    }
+
+    package func before(_ position: Position) -> Position {
+        if position.offset > 0 { return Position(block: position.block, offset: position.offset - 1) }
+        return Position(block: position.block - 1, offset: position.block > 0 ? blocks[position.block - 1].entries.count - 1 : 0)
+    }
+
+    /// Goes through the entries of a range, in its direction.
+    struct Cursor {
+        fileprivate(set) var position: Position
+        /// Where the last entry stands.
+        fileprivate let last: Position
+        /// What the present key begins with.
+        fileprivate(set) var start: UInt64
+    }
+
+    /// Nil if the range has no entry.
+    func cursor(in range: ElementRange) -> Cursor? {
+        let (first, last) = (position(notBelow: range.lower), before(position(notBelow: range.upper)))
+        guard (first.block, first.offset) <= (last.block, last.offset), last.block >= 0 else { return nil }
+        let position = range.isReversed ? last : first
+        return Cursor(position: position, last: range.isReversed ? first : last, start: start(at: position))
+    }
+
+    private func start(at position: Position) -> UInt64 { blocks[position.block].starts[position.offset] }
+
+    func key(at cursor: Cursor) -> [UInt8] { blocks[cursor.position.block].entries[cursor.position.offset].key }
+    func value(at cursor: Cursor) -> Value { blocks[cursor.position.block].entries[cursor.position.offset].value }
+
+    /// False at the end.
+    func advance(_ cursor: inout Cursor, isReversed: Bool) -> Bool {
+        guard cursor.position != cursor.last else { return false }
+        cursor.position = isReversed ? before(cursor.position) : after(cursor.position)
+        cursor.start = start(at: cursor.position)
+        return true
+    }
+
+    /// In order.
+    package var entries: some Sequence<Entry> { blocks.lazy.map(\.entries).joined() }
+}
+
+extension SortedMap: Equatable {
+    package static func == (left: SortedMap, right: SortedMap) -> Bool {
+        left.count == right.count && left.entries.elementsEqual(right.entries) { $0.key == $1.key && $0.value == $1.value }
+    }
+}

@@ -1,0 +1,36 @@
+package import Commands
+package import RESP
+package import Rows
+
+/// What scripts need of the gateway's command table and of its ACLs.
+package protocol CommandPort: Sendable {
+    /// The command with this name, regardless of subcommands.
+    func description(of name: UnsafeRawBufferPointer) -> CommandDescription?
+    /// The command or subcommand that a request names; nil if there is none. Throws if the arguments can't be the command's.
+    func command(of arguments: Arguments) throws(RequestError) -> (description: CommandDescription, role: ScriptRole?)?
+    /// Nil if the user may send the request. With `logs`, a denial enters the ACL log.
+    func denial(of arguments: Arguments, user: String, logs: Bool) -> RequestError?
+}
+
+/// How a procedure carries out a command.
+package enum ScriptRole: Sendable {
+    case data(DataCommand)
+    case evaluate(Script.Reference)
+    case callFunction(isReadOnly: Bool)
+    case select
+    case publish(isSharded: Bool)
+    /// The command needs neither rows nor a connection.
+    case reply(@Sendable (Arguments, CommandParser) -> Reply)
+}
+
+extension Database {
+    /// The database that a `SELECT` request names.
+    package init(selectedBy arguments: Arguments) throws(RequestError) {
+        guard let database = Database(try arguments.number(at: 1)) else { throw .noDatabase }
+        self = database
+    }
+}
+
+extension RequestError {
+    package static let noScript: RequestError = RequestError("NOSCRIPT No matching script. Please use EVAL.")
+}

@@ -1,0 +1,78 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+
+/// The rows that a procedure has read, each from the shard when it is first needed.
+final class FoundRows: ReadableRows {
+    let time: UInt64
+    private let source: WaitedRows
+    private var rows: [[UInt8]: FoundRow?] = [:]
+    private var order: [[UInt8]] = []
+
+    init(at time: UInt64, source: WaitedRows) {
+        self.time = time
+        self.source = source
+    }
+
+    /// What must still hold when the log has the procedure's effects.
+    var expected: [ExpectedRow] {
+        order.map { key in
+            let row = rows[key] ?? nil
+            return ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)
+        }
+    }
+
+    /// Reads all at once those of these keys that are not known yet.
+    func find(_ keys: [[UInt8]]) throws(RowsUnavailable) {
+        let missing = keys.filter { rows[$0] == nil }
+        guard !missing.isEmpty else { return }
+        for (key, row) in zip(missing, try source.find(missing)) where rows[key] == nil {
+            rows[key] = .some(row.flatMap { isDue($0.expiresAt, at: time) ? nil : $0 })
+            order.append(key)
+        }
+    }
+
+    private func row(of key: [UInt8]) throws -> FoundRow? {
+        try find([key])
+        return rows[key] ?? nil
+    }
+
+    func value(of key: [UInt8]) throws -> [UInt8]? {
+        guard let row = try row(of: key) else { return nil }
+        guard case .string(let value) = row.content else { throw WrongKind() }
+        return value
+    }
+
+    func length(of key: [UInt8]) throws -> Int? { try value(of: key)?.count }
+
+    func state(of key: [UInt8]) throws -> KeyState? {
+        try row(of: key).map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }
+    }
+
+    func collection(of key: [UInt8]) throws -> Collection? {
+        guard let row = try row(of: key) else { return nil }
+        guard case .collection(let collection) = row.content else { throw WrongKind() }
+        return collection
+    }
+
+    func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? {
+        try elements(in: ElementRange(from: subkey, to: subkey + [0]), of: collection, limit: 1).first?.value
+    }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        guard case .values(let found) = try source.answer(.elements(of: collection, range, limit: limit)) else { throw RowsUnavailable() }
+        return stride(from: 0, to: found.count - found.count % 2, by: 2).map {
+            Element(subkey: found[$0] ?? [], value: found[$0 + 1] ?? [])
+        }
+    }
+
+    /// Collections that a procedure makes are staged over these rows.
+    var nextCollection: UInt64 { 0 }
+
+    // Questions about all keys are put to the table itself.
+    func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] { [] }
+    var count: UInt64 { 0 }
+    var others: OtherDatabases { OtherDatabases() }
+    var largestID: UInt64 { 0 }
+}

@@ -1,0 +1,83 @@
+import Hashing
+import NIOCore
+import Paxos
+import RESP
+package import ShardState
+
+/// What the source of a function library defines.
+package enum LoadedLibrary: Sendable {
+    case library(FunctionLibrary)
+    /// In RESP.
+    case error([UInt8])
+
+    init(_ source: [UInt8], engine: ScriptEngine, machine: ScriptMachine) {
+        do throws(RequestError) {
+            let name = try Self.name(source)
+            let caller = LoadingCaller(engine)
+            guard case .reply(let reply) = machine.loadLibrary(Script(source).body, hash: SHA1.hexadecimal(source), for: caller) else {
+                throw RequestError("ERR FUNCTION LOAD timeout, or too much memory")
+            }
+            var reader = RESPReader()
+            reply.withUnsafeBytes { reader.append($0) }
+            guard case .array(let items)? = try? reader.next() else {
+                self = .error(reply)
+                return
+            }
+            guard !items.isEmpty else { throw RequestError("ERR No functions registered") }
+            self = .library(FunctionLibrary(name: Array(name.utf8), source: source, functions: items.compactMap(Self.function)))
+        } catch {
+            self = .error(Reply.error(error.text).bytes(as: .resp2))
+        }
+    }
+
+    private static func function(_ value: RESPValue) -> FunctionLibrary.Function? {
+        guard case .array(let fields) = value, fields.count == 3, case .bulk(let name) = fields[0] else { return nil }
+        let description: [UInt8]? = if case .bulk(let text) = fields[2] { text } else { nil }
+        return FunctionLibrary.Function(name: name, isReadOnly: fields[1] == .bulk([UInt8(ascii: "r")]), description: description)
+    }
+
+    /// From the first line: `#!lua name=mylib`
+    private static func name(_ source: [UInt8]) throws(RequestError) -> String {
+        guard source.starts(with: Array("#!".utf8)) else { throw RequestError("ERR Missing library metadata") }
+        let line = String(decoding: source.dropFirst(2).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+        let words = line.split(whereSeparator: \.isWhitespace)
+        guard let engine = words.first, engine.lowercased() == "lua" else {
+            throw RequestError("ERR Engine '\(words.first ?? "")' not found")
+        }
+        var name: Substring?
+        for word in words.dropFirst() {
+            guard word.lowercased().hasPrefix("name=") else { throw RequestError("ERR Invalid metadata value given: \(word)") }
+            guard name == nil else { throw RequestError("ERR Invalid metadata value, name argument was given multiple times") }
+            name = word.dropFirst(5)
+        }
+        guard let name else { throw RequestError("ERR Library name was not given") }
+        let isValid =
+            !name.isEmpty
+            && name.utf8.allSatisfy {
+                $0 == UInt8(ascii: "_") || Character(UnicodeScalar($0)).isLetter || Character(UnicodeScalar($0)).isNumber
+            }
+        guard isValid, name.utf8.allSatisfy({ $0 < 128 }) else {
+            throw RequestError(
+                "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
+        }
+        return String(name)
+    }
+}
+
+/// A library reaches no keys while it is loaded.
+private final class LoadingCaller: ScriptCaller {
+    private let thread: any ScriptThread
+    private let endsAt: NIODeadline
+    private let write: @Sendable (String) -> Void
+
+    init(_ engine: ScriptEngine) {
+        thread = engine.thread
+        endsAt = thread.now + .nanoseconds(engine.timeMax.nanoseconds)
+        write = engine.log
+    }
+
+    var shouldStop: Bool { thread.now > endsAt }
+    func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8] { Array("-ERR no command can be called here\r\n".utf8) }
+    func mayCall(_ arguments: [[UInt8]]) -> CallPermission { .denied }
+    func log(level: Int, _ text: String) { write("function library: \(text)") }
+}

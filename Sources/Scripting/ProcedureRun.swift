@@ -1,0 +1,374 @@
+import Commands
+import Hashing
+import NIOCore
+import Paxos
+import RESP
+import Replica
+import Rows
+import ShardState
+import Sharding
+import Synchronization
+
+/// Carries out one procedure on the rows that its shard has. What it changes stays here until the log has it.
+final class ProcedureRun {
+    private let procedure: Procedure
+    private let time: UInt64
+    /// First those of the shard, then those that other shards may get from it.
+    private let keys: [KeyRange]
+    private let source: WaitedRows
+    let engine: ScriptEngine
+    private let machine: ScriptMachine
+    private let stateMachine: StateMachine
+
+    private let found: FoundRows
+    private var rows: StagedRows<FoundRows>
+    private var mutations: [Mutation] = []
+    private var publications: [Publication] = []
+    /// The approximate size of `mutations` and `publications`.
+    private var effectByteCount: Int = 0
+    private var deletesAll = false
+    private var isUnavailable = false
+
+    /// Whether the running script is read-only.
+    private var isReadOnly = false
+    /// What a script has selected.
+    private var database = Database.first
+    private var wasDenied = false
+    private let endsAt: NIODeadline
+    private let killCount: Int
+    /// Why the procedure has ended before it was through.
+    private var stopReason: String?
+
+    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange], rows: WaitedRows, engine: ScriptEngine, machine: ScriptMachine) {
+        self.procedure = procedure
+        self.time = time
+        self.keys = keys
+        source = rows
+        self.engine = engine
+        self.machine = machine
+        stateMachine = StateMachine(valueBytesMax: engine.parser.valueBytesMax)
+        found = FoundRows(at: time, source: rows)
+        self.rows = StagedRows(over: found)
+        endsAt = engine.thread.now + .nanoseconds(engine.timeMax.nanoseconds)
+        killCount = engine.killCount.load(ordering: .relaxed)
+    }
+
+    /// Nil if the rows could not be read.
+    func result() -> ProcedureResult? {
+        do {
+            try found.find(procedure.keys)
+            guard try areUnchanged(procedure.watched) else {
+                return ended(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
+            }
+        } catch { return nil }
+        let version = ProtocolVersion(rawValue: Int64(procedure.replyVersion)) ?? .resp2
+        var reply = ByteBuffer()
+        if procedure.isTransaction { reply.writeNumber("*", Int64(procedure.requests.count)) }
+        for request in procedure.requests {
+            database = procedure.database
+            reply.writeBytes(CopiedArguments(request).with { carryOut($0, version: version) })
+            if isUnavailable { return nil }
+            try? checkMemory(reply.readableBytes)
+            if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
+        }
+        let transaction = Transaction(
+            conditions: procedure.watched, expected: found.expected, commands: mutations.map { .mutation($0) },
+            reply: ProcedureReply(publications: publications, reply: Array(reply.readableBytesView)).bytes)
+        let (byteCount, bound) = (Command.mutation(.transaction(transaction)).byteCount, engine.parser.commandBytesMax)
+        guard byteCount <= bound else {
+            return ended(
+                with:
+                    "-ERR what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound): nothing was written\r\n"
+            )
+        }
+        let written = rows.changedRows.map { key, row in (key, row.map { FoundRow(content: $0.content, expiresAt: $0.expiresAt) }) }
+        return ProcedureResult(transaction: transaction, written: written, deletesAll: deletesAll)
+    }
+
+    private func ended(with reply: String) -> ProcedureResult {
+        let reply = ProcedureReply(publications: [], reply: Array(reply.utf8)).bytes
+        return ProcedureResult(
+            transaction: Transaction(conditions: [], commands: [], reply: reply), written: [], deletesAll: false, isStopped: true)
+    }
+
+    private func areUnchanged(_ watched: [WatchedKey]) throws(RowsUnavailable) -> Bool {
+        guard !watched.isEmpty else { return true }
+        guard case .integers(let versions) = try source.answer(.modifiedSlots(keys: watched.map(\.key))), versions.count == watched.count
+        else { throw RowsUnavailable() }
+        return zip(watched, versions).allSatisfy { $0.isUnchanged(UInt64(clamping: $1 ?? 0)) }
+    }
+
+    // MARK: - Requests
+
+    /// Returns the reply in RESP.
+    private func carryOut(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8] {
+        do throws(RequestError) {
+            guard let (_, role) = try engine.commands.command(of: arguments) else {
+                throw RequestError("ERR unknown command '\(arguments.prefix(0))'")
+            }
+            return try perform(role, arguments, version)
+        } catch {
+            return Reply.error(error.text).bytes(as: version)
+        }
+    }
+
+    private func perform(_ role: ScriptRole?, _ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
+        switch role {
+        case nil: throw .notAllowed
+        case .data(let data): return try perform(try engine.parser.parse(data, arguments, in: database)).bytes(as: version)
+        case .reply(let make): return make(arguments, engine.parser).bytes(as: version)
+        case .callFunction(let isReadOnly): return try callFunction(arguments, isReadOnly: isReadOnly, version)
+        // The client's node has replaced each hash that it knows with the source.
+        case .evaluate(.hash): throw .noScript
+        case .evaluate(let reference): return try run(try Script.Call(arguments, reference), version)
+        case .select:
+            database = try Database(selectedBy: arguments)
+            return Reply.ok.bytes(as: version)
+        case .publish(let isSharded):
+            effectByteCount += arguments[1].count + arguments[2].count
+            try checkMemory(effectByteCount)
+            publications.append(Publication(channel: arguments.copy(1), payload: arguments.copy(2), isSharded: isSharded))
+            // The subscribers are known only once the log has the script's effects.
+            return Reply.integer(0).bytes(as: version)
+        }
+    }
+
+    private func perform(_ parsed: ParsedCommand) throws(RequestError) -> Reply {
+        switch parsed {
+        case .get(let key): return ReplyForm.value.reply(to: try outcome(of: .get(key: key)))
+        case .read(let read, let form): return form.reply(to: try outcome(of: .read(read.inScript)))
+        case .write(let write, let form): return form.reply(to: try outcome(of: write))
+        case .blocking(let command, _): return try perform(command)
+        case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
+            let (next, keys) = try page(of: ListedKeys(pattern: pattern, kind: kind, database: database), after: cursor, count: count)
+            return form.reply(to: .page(next: next, keys: keys))
+        case .keyspace(.keys(let pattern), let database, _): return .strings(try allKeys(pattern, in: database))
+        case .keyspace(.count, let database, _): return .integer(try sizes()[database] ?? 0)
+        case .keyspace(.randomKey, let database, _): return .string(try randomKey(seed: engine.parser.random(), in: database))
+        case .reply(let reply): return reply
+        }
+    }
+
+    private func outcome(of write: any WriteOperation) throws(RequestError) -> Outcome {
+        let write = Redelivery.counted(in: write.anchored(at: time), atLevel: source.featureLevel)
+        let command = Command.mutation(.write(write))
+        try check(command)
+        if let computed = write as? any ComputedWrite, let outcome = try outcome(ofEffects: computed) { return outcome }
+        guard write.code.level <= source.featureLevel else {
+            throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
+        }
+        try checkMemory(effectByteCount + command.byteCount)
+        var staged = write
+        if let database = (write as? Flush)?.database {
+            // The rows that are staged here do not know which others there are.
+            guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }) else {
+                throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
+            }
+            staged = Flush(database: nil)
+        }
+        let outcome = try reading { try stateMachine.perform(staged, slot: 0, on: &rows) }
+        if write.isFlush { deletesAll = true }
+        if case .failed = outcome { return outcome }
+        mutations.append(.write(write))
+        effectByteCount += command.byteCount
+        try checkMemory(outcome.byteCount)
+        return outcome
+    }
+
+    /// Logs the simpler writes that a write amounts to. Nil if the log can take the write itself, and that is shorter.
+    private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome? {
+        let (result, effects): (Outcome, [any WriteOperation]) = try reading {
+            do { return try write.effects(on: rows, in: stateMachine.context(now: time)) } catch is WrongKind {
+                return (.failed(.wrongKind), [])
+            }
+        }
+        let isLoggable = write.isPortable && write.code.level <= source.featureLevel
+        if isLoggable, write.byteCount < effects.reduce(0, { $0 + $1.byteCount }) { return nil }
+        for effect in effects { if case .failed(let failure) = try outcome(of: effect) { return .failed(failure) } }
+        return result
+    }
+
+    private func outcome(of query: Query) throws(RequestError) -> Outcome {
+        try check(.query(query))
+        let outcome = try reading { try stateMachine.answer(query, from: rows, at: time) }
+        try checkMemory(outcome.byteCount)
+        return outcome
+    }
+
+    /// Ends the procedure before it holds too many bytes outside of Lua, whose own limit does not count them.
+    private func checkMemory(_ byteCount: Int) throws(RequestError) {
+        guard byteCount > engine.memoryMax else { return }
+        let reason = "the script needs more than \(engine.memoryMax >> 20) MiB of memory"
+        stopReason = reason
+        throw RequestError("ERR \(reason)")
+    }
+
+    private func check(_ command: Command) throws(RequestError) {
+        let named = command.keys.all
+        func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
+        guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
+            let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
+            throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
+        }
+    }
+
+    private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
+        do { return try body() } catch {
+            isUnavailable = true
+            throw RequestError("UNAVAILABLE the rows can't be read now")
+        }
+    }
+
+    /// Answers from the table, without what has been changed here.
+    private func answerOfAll(_ query: Query) throws(RequestError) -> Outcome {
+        try check(.query(query))
+        return try reading { try source.answer(query) }
+    }
+
+    /// How many keys each database has.
+    private func sizes() throws(RequestError) -> [Database: Int64] {
+        guard case .integers(let stored) = try answerOfAll(.databaseSizes) else { throw .notAllowed }
+        var sizes: [Database: Int64] = [:]
+        for (number, size) in stored.enumerated() {
+            guard let database = Database(Int64(number)) else { break }
+            sizes[database] = max(0, (rows.isCleared ? 0 : size ?? 0) + rows.added(to: database))
+        }
+        return sizes
+    }
+
+    private func page(of listed: ListedKeys, after cursor: UInt64, count: Int) throws(RequestError) -> (next: UInt64, keys: [[UInt8]]) {
+        let scan = Query.scan(after: cursor, count: count, pattern: listed.pattern, kind: listed.kind, in: listed.database)
+        guard case .page(let next, let stored) = rows.isCleared ? .page(next: 0, keys: []) : try answerOfAll(scan) else {
+            throw .notAllowed
+        }
+        return (next, try reading { try listed.page(stored, isLast: next == 0, in: rows, over: found) })
+    }
+
+    /// Stops at the first page that brings the keys to `enough`.
+    private func allKeys(_ pattern: [UInt8]?, in database: Database, enough: Int = .max) throws(RequestError) -> [[UInt8]] {
+        var keys: [[UInt8]] = []
+        var next: UInt64 = 0
+        repeat {
+            let page = try page(of: ListedKeys(pattern: pattern, kind: nil, database: database), after: next, count: 1000)
+            keys += page.keys
+            next = page.next
+            guard keys.count <= engine.keysReplyMax else { throw RequestError("ERR too many keys: use SCAN") }
+        } while next != 0 && keys.count < enough && !shouldStop
+        return keys
+    }
+
+    /// The table draws among its own keys. If that one is gone, or there is none, one of the first that are left is taken.
+    private func randomKey(seed: UInt64, in database: Database) throws(RequestError) -> [UInt8]? {
+        if case .value(let name?) = try answerOfAll(.randomKey(seed: seed, in: database)),
+            try reading({ try rows.state(of: database.stored(name)) }) != nil
+        {
+            return name
+        }
+        let left = try allKeys(nil, in: database, enough: 1)
+        return left.isEmpty ? nil : left[Int(seed % UInt64(left.count))]
+    }
+
+    // MARK: - Scripts
+
+    private func run(_ call: Script.Call, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
+        let script = try Script(checking: call.source)
+        isReadOnly = call.isReadOnly || script.isReadOnly
+        return reply(
+            machine.run(
+                script.body, hash: SHA1.hexadecimal(call.source), keys: call.keys, arguments: call.arguments, version: version, for: self))
+    }
+
+    /// `FCALL function count key … argument …`
+    private func callFunction(_ arguments: Arguments, isReadOnly wantsReadOnly: Bool, _ version: ProtocolVersion) throws(RequestError)
+        -> [UInt8]
+    {
+        let call = try Script.Call(function: arguments)
+        let name = String(decoding: call.source, as: UTF8.self).lowercased()
+        guard case .values(let libraries) = try reading({ try source.answer(.libraries) }) else { throw .notAllowed }
+        for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
+            guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
+                continue
+            }
+            guard !wantsReadOnly || function.isReadOnly else {
+                throw RequestError("ERR Can not execute a script with write flag using *_ro command.")
+            }
+            isReadOnly = function.isReadOnly
+            return reply(
+                machine.call(
+                    call.source, of: Script(library.source).body, hash: SHA1.hexadecimal(library.source), keys: call.keys,
+                    arguments: call.arguments, version: version, for: self))
+        }
+        throw RequestError("ERR Function not found")
+    }
+
+    private func reply(_ end: ScriptMachine.End) -> [UInt8] {
+        switch end {
+        case .reply(let reply): return reply
+        case .stopped: return []
+        case .outOfMemory:
+            stopReason = "the script needs more than \(engine.memoryMax >> 20) MiB of memory"
+            return []
+        }
+    }
+}
+
+extension ProcedureRun: ScriptCaller {
+    var shouldStop: Bool {
+        guard stopReason == nil, !isUnavailable else { return true }
+        if engine.killCount.load(ordering: .relaxed) != killCount {
+            stopReason = "Error running script: Script killed by user with SCRIPT KILL"
+        } else if engine.thread.now > endsAt {
+            stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout"
+        }
+        return stopReason != nil
+    }
+
+    func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8] {
+        CopiedArguments(arguments).with { arguments in
+            do throws(RequestError) { return try call(arguments, version) } catch { return Reply.error(error.text).bytes(as: version) }
+        }
+    }
+
+    private func call(_ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
+        let commands = engine.commands
+        guard let named = commands.description(of: arguments[0]) else { throw RequestError("ERR Unknown Redis command called from script") }
+        guard named.takes(arguments.count) else { throw RequestError("ERR Wrong number of args calling Redis command from script") }
+        guard let (command, role) = try commands.command(of: arguments), !command.flags.contains(.noscript) else { throw .notAllowed }
+        guard !isReadOnly || !command.flags.contains(.write) else {
+            throw RequestError("ERR Write commands are not allowed from read-only scripts.")
+        }
+        // A script can catch the error and retry without end, so only its first denial is logged.
+        if let denial = denial(of: arguments, logs: !wasDenied) {
+            wasDenied = true
+            throw denial
+        }
+        return try perform(role, arguments, version)
+    }
+
+    /// A script can do no more than the client that runs it.
+    private func denial(of arguments: Arguments, logs: Bool) -> RequestError? {
+        procedure.user.flatMap { engine.commands.denial(of: arguments, user: String(decoding: $0, as: UTF8.self), logs: logs) }
+    }
+
+    func mayCall(_ arguments: [[UInt8]]) -> CallPermission {
+        CopiedArguments(arguments).with { arguments in
+            guard engine.commands.description(of: arguments[0]) != nil else { return .unknownCommand }
+            guard (try? engine.commands.command(of: arguments)) != nil else { return .wrongArguments }
+            return denial(of: arguments, logs: false) == nil ? .granted : .denied
+        }
+    }
+
+    func log(level: Int, _ text: String) { engine.log("script: \(text)") }
+}
+
+extension Reply {
+    func bytes(as version: ProtocolVersion) -> [UInt8] {
+        var buffer = ByteBuffer()
+        buffer.write(self, as: version)
+        return Array(buffer.readableBytesView)
+    }
+}
+
+extension RequestError {
+    fileprivate static let notAllowed = RequestError("ERR This Redis command is not allowed from script")
+}

@@ -1,0 +1,72 @@
+package import RESP
+
+/// The source of a script.
+package struct Script {
+    /// What Lua gets: without a first line that begins with `#!`, but with its end, so that the numbers of lines are right.
+    let body: [UInt8]
+    /// The first line says `flags=no-writes`.
+    private(set) var isReadOnly = false
+
+    init(_ source: [UInt8]) {
+        body = source.starts(with: Array("#!".utf8)) ? Array(source.drop { $0 != UInt8(ascii: "\n") }) : source
+    }
+
+    /// Checks the first line, as Redis does.
+    init(checking source: [UInt8]) throws(RequestError) {
+        self.init(source)
+        guard source.starts(with: Array("#!".utf8)) else { return }
+        let words = String(decoding: source.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        guard words.first == "#!lua" else { throw RequestError("ERR Unexpected engine in script shebang: \(words.first ?? "#!")") }
+        for word in words.dropFirst() {
+            guard word.hasPrefix("flags=") else { throw RequestError("ERR Unknown lua shebang option: \(word)") }
+            for flag in word.dropFirst(6).split(separator: ",") {
+                switch flag {
+                case "no-writes": isReadOnly = true
+                // These flags lift restrictions that do not exist here.
+                case "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys": break
+                default: throw RequestError("ERR Unexpected flag in script shebang: \(flag)")
+                }
+            }
+        }
+    }
+
+    /// How a client names the script.
+    package enum Reference: Hashable, Sendable {
+        case source(isReadOnly: Bool)
+        case hash(isReadOnly: Bool)
+
+        package var isReadOnly: Bool {
+            switch self {
+            case .source(let isReadOnly), .hash(let isReadOnly): isReadOnly
+            }
+        }
+    }
+
+    /// `EVAL source count key … argument …`
+    package struct Call {
+        package var source: [UInt8]
+        package let keys: [[UInt8]]
+        package let arguments: [[UInt8]]
+        let isReadOnly: Bool
+
+        package init(_ arguments: Arguments, _ reference: Reference) throws(RequestError) {
+            try self.init(arguments, count: try arguments.number(at: 2), isReadOnly: reference.isReadOnly)
+        }
+
+        /// `FCALL function count key … argument …`
+        package init(function arguments: Arguments) throws(RequestError) {
+            guard let count = arguments.integer(2) else { throw RequestError("ERR Bad number of keys provided") }
+            try self.init(arguments, count: count, isReadOnly: false)
+        }
+
+        private init(_ arguments: Arguments, count: Int64, isReadOnly: Bool) throws(RequestError) {
+            guard count <= arguments.count - 3 else { throw RequestError("ERR Number of keys can't be greater than number of args") }
+            guard count >= 0 else { throw RequestError("ERR Number of keys can't be negative") }
+            source = arguments.copy(1)
+            let all = (3..<arguments.count).map(arguments.copy)
+            keys = Array(all.prefix(Int(count)))
+            self.arguments = Array(all.dropFirst(Int(count)))
+            self.isReadOnly = isReadOnly
+        }
+    }
+}

@@ -1,0 +1,180 @@
+import CLua
+import Hashing
+import RESP
+
+/// The answer to `redis.acl_check_cmd`. The numbers are those of `ScriptHost.mayCall`.
+enum CallPermission: Int32 {
+    case granted = 1
+    case denied = 0
+    case unknownCommand = -1
+    case wrongArguments = -2
+}
+
+/// What a script needs while it runs.
+protocol ScriptCaller: AnyObject {
+    /// Carries out `redis.call`, and returns the reply in RESP.
+    func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8]
+    /// Whether the script's user may send this command. It is not carried out.
+    func mayCall(_ arguments: [[UInt8]]) -> CallPermission
+    func log(level: Int, _ text: String)
+    /// Asked every few thousand steps.
+    var shouldStop: Bool { get }
+}
+
+/// Lua 5.1, as scripts for Redis know it. Confined to one thread.
+final class ScriptMachine {
+    enum End {
+        /// In RESP. It may be an error.
+        case reply([UInt8])
+        case stopped
+        case outOfMemory
+    }
+
+    private let memoryMax: Int
+    private var machine: OpaquePointer?
+    fileprivate weak var caller: (any ScriptCaller)?
+    fileprivate var output: [UInt8] = []
+    /// The reply of the last call, where Lua finds it.
+    fileprivate var callReply = UnsafeMutableBufferPointer<CChar>(start: nil, count: 0)
+
+    init(memoryMax: Int) { self.memoryMax = memoryMax }
+
+    deinit {
+        if let machine { ScriptMachineDestroy(machine) }
+        callReply.deallocate()
+    }
+
+    /// `hash` is the source's, in hexadecimal.
+    func run(
+        _ source: [UInt8], hash: [UInt8], keys: [[UInt8]], arguments: [[UInt8]], version: ProtocolVersion, for caller: any ScriptCaller
+    ) -> End {
+        self.caller = caller
+        return end { machine in
+            withScriptBytes(keys + arguments) { all in
+                withScriptBytes([source]) { source in
+                    withName(hash) { name in
+                        ScriptMachineRun(
+                            machine, name, source[0], all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count),
+                            arguments.count, Int32(version.rawValue))
+                    }
+                }
+            }
+        }
+    }
+
+    /// Runs a function of a library. `hash` is that of the library's source.
+    func call(
+        _ function: [UInt8], of source: [UInt8], hash: [UInt8], keys: [[UInt8]], arguments: [[UInt8]], version: ProtocolVersion,
+        for caller: any ScriptCaller
+    ) -> End {
+        self.caller = caller
+        return end { machine in
+            withScriptBytes(keys + arguments) { all in
+                withScriptBytes([source]) { source in
+                    withName(Self.libraryPrefix + hash) { name in
+                        withName(function) { function in
+                            ScriptMachineCallFunction(
+                                machine, name, source[0], function, all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count),
+                                arguments.count, Int32(version.rawValue))
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Runs a library's source, and returns the functions that it registers, or an error, as `CLua.h` says.
+    func loadLibrary(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCaller) -> End {
+        self.caller = caller
+        return end { machine in
+            withScriptBytes([source]) { source in
+                withName(Self.libraryPrefix + hash) { name in ScriptMachineLoadLibrary(machine, name, source[0]) }
+            }
+        }
+    }
+
+    /// The same source may be a script, too.
+    private static let libraryPrefix = Array("library ".utf8)
+
+    /// Nil if the source can be compiled, and else the error.
+    func compile(_ source: [UInt8], hash: [UInt8]) -> [UInt8]? {
+        caller = nil
+        let end = end { machine in
+            withScriptBytes([source]) { source in withName(hash) { name in ScriptMachineCompile(machine, name, source[0]) } }
+        }
+        switch end {
+        case .reply(let error): return error.isEmpty ? nil : error
+        case .stopped, .outOfMemory: return Array("-ERR the script is too large to be compiled\r\n".utf8)
+        }
+    }
+
+    private func end(_ run: (OpaquePointer) -> ScriptEnd) -> End {
+        output = []
+        guard let machine = machine ?? makeMachine() else { return .outOfMemory }
+        switch run(machine) {
+        case ScriptFinished: return .reply(output)
+        case ScriptStopped: return .stopped
+        default:
+            // What is left over may take all the memory that there is.
+            ScriptMachineDestroy(machine)
+            self.machine = nil
+            return .outOfMemory
+        }
+    }
+
+    private func makeMachine() -> OpaquePointer? {
+        let host = ScriptHost(
+            owner: Unmanaged.passUnretained(self).toOpaque(),
+            call: { owner, arguments, count, version in ScriptMachine.at(owner).call(arguments, count, version) },
+            mayCall: { owner, arguments, count in
+                let arguments = UnsafeBufferPointer(start: arguments, count: count).map { [UInt8]($0.bytes) }
+                return (ScriptMachine.at(owner).caller?.mayCall(arguments) ?? .denied).rawValue
+            },
+            log: { owner, level, text in ScriptMachine.at(owner).caller?.log(level: Int(level), String(decoding: text.bytes, as: UTF8.self))
+            },
+            hash: { _, text, digits in
+                for (index, digit) in SHA1.hexadecimal([UInt8](text.bytes)).enumerated() { digits?[index] = CChar(digit) }
+            },
+            shouldStop: { owner in ScriptMachine.at(owner).caller?.shouldStop ?? false ? 1 : 0 },
+            write: { owner, bytes, count in
+                ScriptMachine.at(owner).output += UnsafeRawBufferPointer(start: bytes, count: count)
+            })
+        machine = ScriptMachineCreate(host, memoryMax)
+        return machine
+    }
+
+    private static func at(_ owner: UnsafeMutableRawPointer?) -> ScriptMachine {
+        guard let owner else { fatalError("invariant violated: Lua knows whose it is") }
+        return Unmanaged<ScriptMachine>.fromOpaque(owner).takeUnretainedValue()
+    }
+
+    private func call(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int, _ version: Int32) -> ScriptBytes {
+        let arguments = UnsafeBufferPointer(start: arguments, count: count).map { [UInt8]($0.bytes) }
+        let reply = caller?.call(arguments, version: version == 3 ? .resp3 : .resp2) ?? []
+        callReply.deallocate()
+        callReply = .allocate(capacity: reply.count)
+        _ = callReply.initialize(from: reply.lazy.map { CChar(bitPattern: $0) })
+        return ScriptBytes(start: callReply.baseAddress, count: reply.count)
+    }
+
+    private func withName<Result>(_ hash: [UInt8], _ body: (UnsafePointer<CChar>?) -> Result) -> Result {
+        (hash.map { CChar(bitPattern: $0) } + [0]).withUnsafeBufferPointer { body($0.baseAddress) }
+    }
+}
+
+extension ScriptBytes {
+    fileprivate var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
+}
+
+/// The strings one after the other in memory, for as long as `body` runs.
+private func withScriptBytes<Result>(_ strings: [[UInt8]], _ body: (UnsafeBufferPointer<ScriptBytes>) -> Result) -> Result {
+    let joined = strings.joined().map { CChar(bitPattern: $0) } + [0]
+    return joined.withUnsafeBufferPointer { whole in
+        var start = 0
+        let pieces = strings.map { string in
+            defer { start += string.count }
+            return ScriptBytes(start: whole.baseAddress?.advanced(by: start), count: string.count)
+        }
+        return pieces.withUnsafeBufferPointer(body)
+    }
+}

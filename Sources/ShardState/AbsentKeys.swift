@@ -1,0 +1,99 @@
+import Commands
+import Hashing
+package import Rows
+
+/// Keys that did not exist when a client watched them, and have not been written since. They are replicated state beside the rows.
+///
+/// `WATCH` detects a write by comparing a key's versions, so a key without a row needs a version too. This type holds that version until
+/// the key is written. A key whose version is dropped for another reason counts as written, which only makes a client retry.
+package struct AbsentKeys: Hashable, Sendable {
+    /// When the count of versions would exceed this, the older half is dropped.
+    package static let countMax = 8192
+    /// This bit distinguishes an absent key's version from an existing key's version, which is the slot of its last write.
+    private static let mark: UInt64 = 1 << 62
+
+    /// Maps a key's checksum to its version, so that a long key takes no extra room. A write to a key also counts as a write to every key
+    /// with the same checksum.
+    package private(set) var versions: [UInt64: UInt64]
+
+    package init(_ versions: [UInt64: UInt64] = [:]) { self.versions = versions }
+
+    static func isVersion(_ number: UInt64) -> Bool { number & mark != 0 }
+
+    /// 0 for a key that is not watched.
+    func version(of key: [UInt8]) -> UInt64 { versions.isEmpty ? 0 : versions[Checksum.of(key)] ?? 0 }
+
+    /// Returns the version of each key. A key that exists by now was written after the client's `WATCH` found it absent. It gets
+    /// `Int64.max`, which matches no key's version. `slot` must exceed every earlier slot, including those of a shard that had the keys
+    /// before.
+    mutating func watch(_ keys: [Key], slot: UInt64, in rows: some ReadableRows) throws -> Outcome {
+        let areAbsent = try keys.map { try rows.state(of: $0) == nil }
+        watch(zip(keys, areAbsent).filter(\.1).map(\.0), slot: slot)
+        return .integers(zip(keys, areAbsent).map { key, isAbsent in isAbsent ? Int64(clamping: version(of: key)) : Int64.max })
+    }
+
+    /// Updates the versions at the shard that receives a transfer. Each attempt begins without versions, since those of an earlier attempt
+    /// may be out of date.
+    mutating func receive(_ command: TransferCommand, _ outcome: Outcome) {
+        if case (.prepare, .integer(0)) = (command, outcome) { self = AbsentKeys() }
+        if case (.absentKeys(_, let keys), .done) = (command, outcome) { self = keys }
+    }
+
+    private mutating func watch(_ keys: [Key], slot: UInt64) {
+        while !versions.isEmpty, versions.count + keys.count > Self.countMax {
+            let median = versions.values.sorted()[(versions.count - 1) / 2]
+            versions = versions.filter { $0.value > median }
+        }
+        for key in keys where version(of: key) == 0 { versions[Checksum.of(key)] = Self.mark | slot }
+    }
+
+    /// Call it after each command that may have made a key.
+    mutating func forgetWritten(by mutation: Mutation, in rows: some ReadableRows) throws {
+        guard !versions.isEmpty else { return }
+        for key in mutation.keys.all where try version(of: key) != 0 && rows.state(of: key) != nil {
+            versions[Checksum.of(key)] = nil
+        }
+    }
+
+    /// Returns the changes in ascending order of checksum. A nil version means that the key's version was dropped.
+    package func changes(since earlier: AbsentKeys) -> [(checksum: UInt64, version: UInt64?)] {
+        guard self != earlier else { return [] }
+        let gone = earlier.versions.keys.filter { versions[$0] == nil }
+        let new = versions.keys.filter { versions[$0] != earlier.versions[$0] }
+        return (gone + new).sorted().map { ($0, versions[$0]) }
+    }
+}
+
+/// The byte form, which carries the versions to another shard: their count, then for each the key's checksum u64 and the version u64.
+extension AbsentKeys {
+    var byteCount: Int { 3 + 16 * min(versions.count, Self.countMax) }
+
+    /// Encodes at most `countMax` versions, although one `WATCH` may have named more keys. The receiver treats the other keys as modified.
+    func write(to writer: inout ByteWriter) {
+        let moving = versions.sorted { $0.key < $1.key }.prefix(Self.countMax)
+        writer.writeVarint(UInt64(moving.count))
+        for (checksum, version) in moving {
+            writer.write(checksum)
+            writer.write(version)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        var versions: [UInt64: UInt64] = [:]
+        for _ in 0..<(try reader.readCount()) {
+            let checksum = try reader.read(UInt64.self)
+            versions[checksum] = try reader.read(UInt64.self)
+        }
+        self.init(versions)
+    }
+
+    var bytes: [UInt8] {
+        var writer = ByteWriter(capacity: byteCount)
+        write(to: &writer)
+        return writer.bytes
+    }
+
+    package init(bytes: [UInt8]) throws(CodingError) {
+        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try AbsentKeys(from: &reader) }
+    }
+}

@@ -1,0 +1,19 @@
+import Commands
+package import RESP
+package import Rows
+
+extension Command {
+    private static let byName: [String: DataCommand] = Dictionary(Catalog.commands.map { ($0.description.name, $0) }) { $1 }
+
+    /// The command that a client's request becomes, without any limits, for the simulator and for tests. A blocking command does not wait.
+    package init(request: [Bytes], in database: Database = .first) throws(RequestError) {
+        let names = request.prefix(2).map { String(decoding: $0, as: UTF8.self).lowercased() }
+        let found = Self.byName[names.joined(separator: "|")] ?? Self.byName[names.first ?? ""]
+        guard let found, found.description.takes(request.count) else { throw .wrongArity(names.first ?? "") }
+        let parsed = try CopiedArguments(request).with { (arguments) throws(RequestError) in
+            try CommandParser.unlimited.parse(found, arguments, in: database)
+        }
+        guard let (command, _) = parsed.command else { throw RequestError("ERR \(found.description.name) is no command for one shard") }
+        self = command
+    }
+}

@@ -1,0 +1,60 @@
+package import Commands
+import Rows
+
+/// What a client asks of one shard.
+package enum Command: Hashable, Sendable {
+    case query(Query)
+    case mutation(Mutation)
+
+    /// The feature level that a group must have for this command.
+    package var neededLevel: UInt16 {
+        switch self {
+        case .query(let query): query.neededLevel
+        case .mutation(let mutation): mutation.neededLevel
+        }
+    }
+
+    package var keys: CommandKeys {
+        switch self {
+        case .query(let query): query.keys
+        case .mutation(let mutation): mutation.keys
+        }
+    }
+
+    /// The approximate size of the byte form within a transaction.
+    package var byteCount: Int {
+        switch self {
+        case .query(let query): query.byteCount + 5
+        case .mutation(let mutation): mutation.byteCount + 5
+        }
+    }
+
+    /// Nil for a command that the shard itself defines, such as a transaction.
+    package var operation: (any DataOperation)? {
+        if case .query(.read(let read)) = self { read } else if case .mutation(.write(let write)) = self { write } else { nil }
+    }
+
+    /// Whether its outcome or its effect concerns every key of a shard.
+    package var concernsAllKeys: Bool {
+        switch self {
+        case .query(.scan), .query(.count), .query(.databaseSizes), .query(.randomKey): true
+        case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
+            transaction.commands.contains(where: \.concernsAllKeys)
+        case .query: false
+        case .mutation(let mutation): mutation.isFlush
+        }
+    }
+}
+
+extension ParsedCommand {
+    /// The command for the shard of its keys, without waiting. Nil for a request that no single shard answers.
+    package var command: (command: Command, form: ReplyForm)? {
+        switch self {
+        case .get(let key): (.query(.get(key: key)), .value)
+        case .read(let read, let form): (.query(.read(read)), form)
+        case .write(let write, let form): (.mutation(.write(write)), form)
+        case .blocking(let parsed, _): parsed.command
+        case .keyspace, .reply: nil
+        }
+    }
+}

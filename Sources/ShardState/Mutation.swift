@@ -1,0 +1,210 @@
+package import Commands
+package import Rows
+
+/// A command that goes through the log. `SessionCommand` describes the byte form.
+package enum Mutation: Sendable {
+    /// A client's write.
+    case write(any WriteOperation)
+    case transaction(Transaction)
+    /// The leader writes its effects into the log instead. In the log it would have none.
+    case procedure(Procedure)
+    case changeLibraries(LibraryChange)
+    case transfer(TransferCommand)
+    /// Removes those of the keys that have expired. The leader proposes it, without a session. Without keys it only advances the log's time.
+    case removeExpired(keys: [Key])
+    /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
+    case watchAbsent(keys: [Key])
+    /// Opens the session that the command itself names. `timeToLive` is in milliseconds of the log's stamps.
+    case openSession(timeToLive: UInt64)
+    case keepSession
+    /// A quorum's tables had this hash at this slot. A replica whose table had another hash has gone wrong, and rebuilds its table.
+    case compareTables(slot: UInt64, hash: UInt64)
+    /// The same for the hash of the table's rows alone, at any recent slot.
+    case compareRows(slot: UInt64, hash: UInt64)
+
+    /// The kinds that are no `OperationCode.kind`.
+    enum Kind: UInt8 {
+        case openSession = 7
+        case keepSession = 8
+        case compareTables = 9
+        case compareRows = 11
+        case removeExpired = 22
+        case transaction = 24
+        case procedure = 25
+        case changeLibraries = 26
+        /// The number of an `OperationCode.collection` follows.
+        case collection = 27
+        case transfer = 28
+        case watchAbsent = 32
+    }
+
+    var kind: UInt8 {
+        switch self {
+        case .write(let write): write.code.isCollection ? Kind.collection.rawValue : write.code.number
+        case .transaction: Kind.transaction.rawValue
+        case .procedure: Kind.procedure.rawValue
+        case .changeLibraries: Kind.changeLibraries.rawValue
+        case .transfer: Kind.transfer.rawValue
+        case .removeExpired: Kind.removeExpired.rawValue
+        case .watchAbsent: Kind.watchAbsent.rawValue
+        case .openSession: Kind.openSession.rawValue
+        case .keepSession: Kind.keepSession.rawValue
+        case .compareTables: Kind.compareTables.rawValue
+        case .compareRows: Kind.compareRows.rawValue
+        }
+    }
+
+    /// The feature level that a group needs before this command may enter its log. An older replica would stop at the command.
+    package var neededLevel: UInt16 {
+        switch self {
+        case .write(let write): write.code.level
+        case .transaction(let transaction): transaction.commands.reduce(2) { max($0, $1.neededLevel) }
+        case .transfer(let command): command.neededLevel
+        case .openSession, .keepSession, .compareTables: 1
+        case .procedure, .changeLibraries, .removeExpired, .compareRows: 2
+        case .watchAbsent: 3
+        }
+    }
+
+    package var keys: CommandKeys {
+        switch self {
+        case .write(let write): write.routedKeys
+        case .transaction(let transaction): transaction.keys
+        case .procedure(let procedure): procedure.keys.isEmpty ? .none : .several(procedure.keys)
+        case .removeExpired(let keys), .watchAbsent(let keys): .several(keys)
+        case .changeLibraries, .transfer, .openSession, .keepSession, .compareTables, .compareRows: .none
+        }
+    }
+
+    /// The key by which the log shows the command. Empty if there is none.
+    var firstKey: Key {
+        switch self {
+        case .write(let write): write.firstKey
+        case .transaction(let transaction): transaction.firstWrittenKey
+        case .procedure(let procedure): procedure.keys.first ?? []
+        case .removeExpired(let keys): keys.first ?? []
+        case .changeLibraries, .transfer, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: []
+        }
+    }
+
+    /// Whether the command needs version 2 of the byte form of `SessionCommand`.
+    package var hasLongFirstKey: Bool { firstKey.count > SessionCommand.keyBytesMax }
+
+    /// False for commands that free room or need none. A leader accepts those while a disk is full.
+    var needsRoom: Bool {
+        switch self {
+        case .write(let write): !write.onlyRemoves
+        case .transaction, .procedure, .changeLibraries, .transfer(.put): true
+        case .transfer, .removeExpired, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: false
+        }
+    }
+
+    /// Whether it removes keys that it does not name.
+    var isFlush: Bool {
+        if case .write(let write) = self { return write.isFlush }
+        if case .transaction(let transaction) = self { return transaction.writes.contains(where: \.isFlush) }
+        return false
+    }
+
+    /// The keyspace notifications for a key that the mutation has written or removed.
+    package func events(of key: Key, isRemoved: Bool) -> [KeyEvent] {
+        switch self {
+        case .write(let write): return isRemoved ? write.events(forRemoved: key) : write.events(for: key)
+        case .transaction(let transaction):
+            let last = transaction.writes.last { $0.keyUses.contains { $0.key == key && $0.access.contains(.write) } }
+            return last.map { Mutation.write($0).events(of: key, isRemoved: isRemoved) } ?? [isRemoved ? .del : .string("set")]
+        case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
+        // Keys that move to another shard stay as they are for clients. The others change no keys.
+        case .transfer, .procedure, .changeLibraries, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: return []
+        }
+    }
+
+    /// The approximate size of the byte form.
+    package var byteCount: Int {
+        switch self {
+        case .write(let write): write.entryByteCount
+        case .transaction(let transaction): transaction.byteCount + 8
+        case .procedure(let procedure): procedure.byteCount
+        case .changeLibraries(let change): change.byteCount
+        case .transfer(let command): command.byteCount
+        case .removeExpired(let keys), .watchAbsent(let keys): keys.reduce(13) { $0 + $1.count + 3 }
+        case .openSession, .keepSession, .compareTables, .compareRows: 16
+        }
+    }
+
+    /// Writes what follows the kind and the first key.
+    func writeRest(to writer: inout ByteWriter) {
+        switch self {
+        case .write(let write):
+            if write.code.isCollection { writer.write(write.code.number) }
+            write.writeOperands(to: &writer, withFirstKey: false)
+        case .transaction(let transaction): transaction.write(to: &writer)
+        case .procedure(let procedure): procedure.write(to: &writer)
+        case .changeLibraries(let change): change.write(to: &writer)
+        case .transfer(let command): command.write(to: &writer)
+        case .removeExpired(let keys):
+            writer.writeVarint(UInt64(keys.count))
+            for key in keys.dropFirst() { writer.write(counted: key) }
+        case .watchAbsent(let keys): writer.write(list: keys)
+        case .openSession(let timeToLive): writer.write(timeToLive)
+        case .keepSession: break
+        case .compareTables(let slot, let hash), .compareRows(let slot, let hash):
+            writer.write(slot)
+            writer.write(hash)
+        }
+    }
+
+    init(kind: UInt8, firstKey: Key, restFrom reader: inout ByteReader) throws(CodingError) {
+        switch Kind(rawValue: kind) {
+        case nil, .collection:
+            self = .write(try Self.write(kind: kind, firstKey: firstKey, restFrom: &reader))
+            return
+        case .transaction: self = .transaction(try Transaction(from: &reader))
+        case .procedure: self = .procedure(try Procedure(from: &reader))
+        case .changeLibraries: self = .changeLibraries(try LibraryChange(from: &reader))
+        case .transfer: self = .transfer(try TransferCommand(from: &reader))
+        case .removeExpired:
+            let count = try reader.readVarint()
+            var keys = count == 0 ? [] : [firstKey]
+            while keys.count < count { keys.append(try reader.readCounted()) }
+            self = .removeExpired(keys: keys)
+        case .watchAbsent: self = .watchAbsent(keys: try reader.readList())
+        case .openSession: self = .openSession(timeToLive: try reader.read())
+        case .keepSession: self = .keepSession
+        case .compareTables: self = .compareTables(slot: try reader.read(), hash: try reader.read())
+        case .compareRows: self = .compareRows(slot: try reader.read(), hash: try reader.read())
+        }
+        guard self.firstKey == firstKey else { throw .malformed("the first key of a command") }
+    }
+
+    /// Refuses any other kind than that of a client's write.
+    static func write(kind: UInt8, firstKey: Key, restFrom reader: inout ByteReader) throws(CodingError) -> any WriteOperation {
+        let isCollection = kind == Kind.collection.rawValue
+        let number = isCollection ? try reader.read(UInt8.self) : kind
+        guard let blank = Catalog.write(number, isCollection: isCollection) else { throw .unknownKind(number) }
+        return try blank.decoded(from: &reader, firstKey: firstKey)
+    }
+}
+
+extension Mutation: Hashable {
+    package static func == (left: Mutation, right: Mutation) -> Bool {
+        switch (left, right) {
+        case (.write(let left), .write(let right)): left.isEqual(to: right)
+        case (.transaction(let left), .transaction(let right)): left == right
+        case (.procedure(let left), .procedure(let right)): left == right
+        case (.changeLibraries(let left), .changeLibraries(let right)): left == right
+        case (.transfer(let left), .transfer(let right)): left == right
+        case (.removeExpired(let left), .removeExpired(let right)), (.watchAbsent(let left), .watchAbsent(let right)): left == right
+        case (.openSession(let left), .openSession(let right)): left == right
+        case (.compareTables(let a, let b), .compareTables(let c, let d)), (.compareRows(let a, let b), .compareRows(let c, let d)):
+            (a, b) == (c, d)
+        case (.keepSession, .keepSession): true
+        default: false
+        }
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(kind)
+        hasher.combine(firstKey)
+    }
+}

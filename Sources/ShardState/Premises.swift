@@ -1,0 +1,41 @@
+package import Commands
+import Hashing
+import Rows
+
+/// What a script's effects rest on, besides the rows that it has read. From feature level 3 on it is the first command of their transaction.
+///
+/// Such a transaction is applied as of the script's time. If a condition fails, its session keeps no outcome, so the commands that were sent
+/// after it fail too, and all are sent again in their order.
+package struct Premises: Hashable, Sendable {
+    /// The group's time when the script began, in milliseconds since 1970.
+    package let time: UInt64
+    /// The digest of the answer to `Query.keySet`, if the script has listed or counted keys.
+    package var keySet: UInt64?
+    /// The digest of the answer to `Query.libraries`, if the script has called a function.
+    package var libraries: UInt64?
+
+    package init(time: UInt64) { self.time = time }
+
+    package static func digest(of outcome: Outcome) -> UInt64 { Checksum.of(outcome.bytes) }
+}
+
+/// The byte form: the time u64; flags u8 (1 with the key set, 2 with the libraries); each of those digests u64.
+extension Premises {
+    static let byteCountMax = 25
+
+    func write(to writer: inout ByteWriter) {
+        writer.write(time)
+        let flags: UInt8 = (keySet == nil ? 0 : 1) | (libraries == nil ? 0 : 2)
+        writer.write(flags)
+        if let keySet { writer.write(keySet) }
+        if let libraries { writer.write(libraries) }
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        time = try reader.read(UInt64.self)
+        let flags = try reader.read(UInt8.self)
+        guard flags <= 3 else { throw .malformed("the flags of a script's premises") }
+        if flags & 1 != 0 { keySet = try reader.read(UInt64.self) }
+        if flags & 2 != 0 { libraries = try reader.read(UInt64.self) }
+    }
+}

@@ -1,0 +1,246 @@
+package import Commands
+package import Rows
+
+/// A command that changes nothing.
+///
+/// The byte form is the version u8: 1, the kind u8, and the operands in their order, except where `Kind` says otherwise. Numbers are
+/// little-endian, and counts are varints. A key or a pattern is a count of bytes and the bytes; an optional one is 0, or its length + 1 and its
+/// bytes.
+package enum Query: Sendable {
+    case get(key: Key)
+    /// Any other read of a client that names its keys.
+    case read(any ReadOperation)
+    /// Returns keys with row ids above `after`, ascending by row id. Looks at no more than `count` rows. `pattern` is a Redis glob. With `kind`, only
+    /// such keys. Without a database, returns those of all, as they are stored.
+    case scan(after: UInt64, count: Int, pattern: Bytes?, kind: KeyKind? = nil, in: Database? = .first)
+    /// How many keys the first database has.
+    case count
+    /// The same for each database.
+    case databaseSizes
+    /// Returns a random key, drawn with `seed`. All keys are about equally likely.
+    case randomKey(seed: UInt64, in: Database = .first)
+    /// For each key the slot of the command that wrote it last. If it does not exist, its version in `AbsentKeys`, or 0.
+    case modifiedSlots(keys: [Key])
+    /// A transaction that only reads.
+    case transaction(Transaction)
+    /// The shard's function libraries, each in its byte form.
+    case libraries
+    /// The rows of keys, as scripts need them: of each the value, the kind of collection (0 for a string), and when it expires (0 for never).
+    case rows(keys: [Key])
+    /// The answers to `rows` and `modifiedSlots` for keys that move, also if this shard does not serve them any more.
+    case movingRows(keys: [Key])
+    /// The transfers of the shard's keys, each in its byte form.
+    case transfers
+    /// The subkey and the value of each element.
+    case elements(of: UInt64, ElementRange, limit: Int)
+    /// Only as the first command of a script's effects. It answers nothing.
+    case premises(Premises)
+    /// The largest id of a row, and the number of rows. One of them changes whenever a key comes or goes.
+    case keySet
+    /// The shard's `AbsentKeys`, in their byte form.
+    case absentKeys
+
+    package static let version: UInt8 = 1
+
+    /// The kinds that are no `OperationCode.kind`. Those from 9 on need feature level 2, and those from 29 on level 3.
+    private enum Kind: UInt8 {
+        case get = 1
+        /// Of all kinds of keys in the first database, so it ends with the pattern.
+        case scan = 6
+        case count = 7
+        /// Of the first database, so it has only the seed.
+        case randomKey = 8
+        case modifiedSlots = 15
+        case transaction = 16
+        case libraries = 17
+        /// The number of an `OperationCode.collection` follows.
+        case collection = 18
+        case rows = 19
+        /// The range is its lower and its upper subkey, and u8 for whether it is reversed.
+        case elements = 20
+        /// Ends with the kind of the keys u8.
+        case scanKind = 21
+        case transfers = 22
+        case movingRows = 23
+        /// Ends with the kind of the keys + 1 and the database + 1, each u8 and 0 for all.
+        case scanDatabase = 24
+        case databaseSizes = 25
+        case randomKeyOfDatabase = 26
+        case premises = 29
+        case keySet = 30
+        case absentKeys = 33
+    }
+
+    private var kind: UInt8 {
+        let kind: Kind
+        switch self {
+        case .read(let read): if read.code.isCollection { kind = .collection } else { return read.code.number }
+        case .get: kind = .get
+        case .scan(_, _, _, let wanted, let database): kind = database != .first ? .scanDatabase : wanted == nil ? .scan : .scanKind
+        case .count: kind = .count
+        case .databaseSizes: kind = .databaseSizes
+        case .randomKey(_, let database): kind = database == .first ? .randomKey : .randomKeyOfDatabase
+        case .modifiedSlots: kind = .modifiedSlots
+        case .transaction: kind = .transaction
+        case .libraries: kind = .libraries
+        case .rows: kind = .rows
+        case .movingRows: kind = .movingRows
+        case .transfers: kind = .transfers
+        case .elements: kind = .elements
+        case .premises: kind = .premises
+        case .keySet: kind = .keySet
+        case .absentKeys: kind = .absentKeys
+        }
+        return kind.rawValue
+    }
+
+    /// The feature level at which every node that may lead can answer the query.
+    package var neededLevel: UInt16 {
+        if case .read(let read) = self { return read.code.level }
+        if case .transaction(let transaction) = self { return transaction.commands.reduce(2) { max($0, $1.operation?.code.level ?? 2) } }
+        return kind <= Kind.randomKey.rawValue ? 1 : kind < Kind.premises.rawValue ? 2 : 3
+    }
+
+    package var keys: CommandKeys {
+        switch self {
+        case .get(let key): .one(key)
+        case .read(let read): read.routedKeys
+        case .modifiedSlots(let keys), .rows(let keys): .several(keys)
+        case .transaction(let transaction): transaction.keys
+        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .premises, .keySet, .absentKeys:
+            .none
+        }
+    }
+
+    /// The approximate size of the byte form.
+    package var byteCount: Int {
+        switch self {
+        case .get(let key): key.count + 5
+        case .read(let read): read.byteCount
+        case .scan(_, _, let pattern, _, _): 21 + (pattern?.count ?? 0)
+        case .modifiedSlots(let keys), .rows(let keys), .movingRows(let keys): keys.reduce(5) { $0 + $1.count + 3 }
+        case .transaction(let transaction): transaction.byteCount
+        case .elements(_, let range, _): range.lower.count + range.upper.count + 30
+        case .premises: Premises.byteCountMax + 2
+        case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys: 11
+        }
+    }
+
+    package var bytes: Bytes {
+        var writer = ByteWriter(capacity: 64)
+        write(to: &writer)
+        return writer.bytes
+    }
+
+    package func write(to writer: inout ByteWriter) {
+        writer.write(Self.version)
+        writer.write(kind)
+        switch self {
+        case .get(let key): writer.write(counted: key)
+        case .read(let read):
+            if read.code.isCollection { writer.write(read.code.number) }
+            read.writeOperands(to: &writer, withFirstKey: true)
+        case .scan(let after, let count, let pattern, let kind, let database):
+            writer.write(after)
+            writer.write(Int64(count))
+            writer.write(optional: pattern)
+            if database != .first {
+                writer.write(kind.map { $0.rawValue + 1 } ?? 0)
+                writer.write(database.map { $0.number + 1 } ?? 0)
+            } else if let kind {
+                writer.write(kind.rawValue)
+            }
+        case .randomKey(let seed, let database):
+            writer.write(seed)
+            if database != .first { writer.write(database.number) }
+        case .modifiedSlots(let keys), .rows(let keys), .movingRows(let keys): writer.write(list: keys)
+        case .transaction(let transaction): transaction.write(to: &writer)
+        case .elements(let collection, let range, let limit):
+            writer.write(collection)
+            writer.write(counted: range.lower)
+            writer.write(counted: range.upper)
+            writer.write(range.isReversed ? 1 : 0 as UInt8)
+            writer.write(Int64(limit))
+        case .premises(let premises): premises.write(to: &writer)
+        case .count, .databaseSizes, .libraries, .transfers, .keySet, .absentKeys: break
+        }
+    }
+
+    static func isTransaction(_ bytes: Bytes) -> Bool { bytes.starts(with: [version, Kind.transaction.rawValue]) }
+
+    package init(bytes: Bytes) throws(CodingError) {
+        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try Query(from: &reader) }
+    }
+
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        let version = try reader.read(UInt8.self)
+        guard version == Self.version else { throw .unknownVersion(version) }
+        var number = try reader.read(UInt8.self)
+        let kind = Kind(rawValue: number)
+        switch kind {
+        case .get: self = .get(key: try reader.readCounted())
+        case nil, .collection:
+            if kind != nil { number = try reader.read() }
+            guard let blank = Catalog.read(number, isCollection: kind != nil) else { throw .unknownKind(number) }
+            self = .read(try blank.decoded(from: &reader, firstKey: nil))
+        case .scan, .scanKind, .scanDatabase:
+            let after = try reader.read(UInt64.self)
+            guard let count = Int(exactly: try reader.read(Int64.self)) else { throw .malformed("the count of a scan") }
+            let pattern = try reader.readOptional()
+            let wanted: Int = kind == .scan ? -1 : Int(try reader.read(UInt8.self)) - (kind == .scanDatabase ? 1 : 0)
+            let keyKind = UInt8(exactly: wanted).flatMap(KeyKind.init)
+            guard wanted < 0 || keyKind != nil else { throw .malformed("the kind of a key") }
+            var database: Database? = .first
+            if kind == .scanDatabase {
+                let number = try reader.read(UInt8.self)
+                database = number == 0 ? nil : try Self.otherDatabase(number - 1)
+            }
+            self = .scan(after: after, count: count, pattern: pattern, kind: keyKind, in: database)
+        case .count: self = .count
+        case .databaseSizes: self = .databaseSizes
+        case .randomKey: self = .randomKey(seed: try reader.read())
+        case .randomKeyOfDatabase: self = .randomKey(seed: try reader.read(), in: try Self.otherDatabase(try reader.read()))
+        case .modifiedSlots: self = .modifiedSlots(keys: try reader.readList())
+        case .transaction:
+            let transaction = try Transaction(from: &reader)
+            guard transaction.isReadOnly else { throw .malformed("a query that writes") }
+            self = .transaction(transaction)
+        case .libraries: self = .libraries
+        case .rows: self = .rows(keys: try reader.readList())
+        case .movingRows: self = .movingRows(keys: try reader.readList())
+        case .transfers: self = .transfers
+        case .elements:
+            let collection = try reader.read(UInt64.self)
+            let range = ElementRange(
+                from: try reader.readCounted(), to: try reader.readCounted(), isReversed: try reader.read(UInt8.self) == 1)
+            guard let limit = Int(exactly: try reader.read(Int64.self)) else { throw .malformed("the count of elements") }
+            self = .elements(of: collection, range, limit: limit)
+        case .premises: self = .premises(try Premises(from: &reader))
+        case .keySet: self = .keySet
+        case .absentKeys: self = .absentKeys
+        }
+    }
+
+    private static func otherDatabase(_ number: UInt8) throws(CodingError) -> Database {
+        guard let database = Database(Int64(number)), database != .first else { throw .malformed("the number of a database") }
+        return database
+    }
+}
+
+extension Query: Hashable {
+    package static func == (left: Query, right: Query) -> Bool {
+        switch (left, right) {
+        case (.get(let left), .get(let right)): left == right
+        case (.read(let left), .read(let right)): left.isEqual(to: right)
+        case (.scan(let a, let b, let c, let d, let e), .scan(let f, let g, let h, let i, let j)): (a, b, c, d, e) == (f, g, h, i, j)
+        case (.randomKey(let a, let b), .randomKey(let c, let d)): (a, b) == (c, d)
+        case (.transaction(let left), .transaction(let right)): left == right
+        case (.elements(let a, let b, let c), .elements(let d, let e, let f)): (a, b, c) == (d, e, f)
+        case (.premises(let left), .premises(let right)): left == right
+        case (.movingRows(let left), .movingRows(let right)): left == right
+        default: left.kind == right.kind && left.keys == right.keys
+        }
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(bytes) }
+}

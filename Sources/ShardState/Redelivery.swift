@@ -1,0 +1,57 @@
+package import Commands
+
+/// From feature level 3 on, a consumer that reads its pending entries gets them delivered again (`GroupRead.countsRedelivery`).
+///
+/// Clients never ask for that, and the leader changes their command. Only the leader knows the level for certain: the client's node may have no replica
+/// of the shard, or run release 0.2.0.
+package enum Redelivery {
+    package static let neededLevel: UInt16 = 3
+
+    /// What a group at this feature level carries out for `write`.
+    package static func counted(in write: any WriteOperation, atLevel level: UInt16) -> any WriteOperation {
+        level >= neededLevel ? replacement(of: write) ?? write : write
+    }
+
+    /// The same for a `SessionCommand` in its byte form.
+    package static func count(in bytes: inout [UInt8], atLevel level: UInt16) {
+        guard level >= neededLevel, mayReadGroup(bytes), let command = try? SessionCommand(bytes: bytes),
+            let mutation = replacement(of: command.mutation)
+        else { return }
+        bytes =
+            SessionCommand(
+                session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
+                mutation: mutation, time: command.time
+            ).bytes
+    }
+
+    /// Spares most commands the decoding. The offsets are those of `SessionCommand`.
+    private static func mayReadGroup(_ bytes: [UInt8]) -> Bool {
+        guard bytes.count > 3 else { return false }
+        guard !SessionCommand.hasLongKey(bytes) else { return true }
+        let rest = bytes.dropFirst(36 + (Int(bytes[2]) << 8 | Int(bytes[3])))
+        let operation = GroupRead.number
+        return switch Mutation.Kind(rawValue: bytes[1]) {
+        case .collection: rest.first == operation
+        case .transaction: rest.contains(operation)
+        default: false
+        }
+    }
+
+    /// Nil if it reads no pending entries.
+    private static func replacement(of write: any WriteOperation) -> GroupRead? {
+        guard var read = write as? GroupRead, read.readsPending else { return nil }
+        read.countsRedelivery = true
+        return read
+    }
+
+    private static func replacement(of mutation: Mutation) -> Mutation? {
+        if case .write(let write) = mutation { return replacement(of: write).map { .write($0) } }
+        // A script has its reply already, so its commands must do what they did when it ran.
+        guard case .transaction(let transaction) = mutation, transaction.reply == nil else { return nil }
+        let commands = transaction.commands.map { command -> Command in
+            if case .mutation(let part) = command, let replaced = replacement(of: part) { .mutation(replaced) } else { command }
+        }
+        guard commands != transaction.commands else { return nil }
+        return .transaction(Transaction(conditions: transaction.conditions, expected: transaction.expected, commands: commands))
+    }
+}

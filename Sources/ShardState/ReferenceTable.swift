@@ -1,0 +1,35 @@
+package import Commands
+package import Rows
+
+/// A whole shard in memory, with rows and sessions. A replica's table must be equal to it at the same slot.
+package struct ReferenceTable: Hashable, Sendable {
+    package private(set) var machine: StateMachine
+    package private(set) var rows = MemoryRows()
+    /// 0 before the first command.
+    package private(set) var appliedUpTo: UInt64 = 0
+
+    package init(machine: StateMachine = StateMachine()) { self.machine = machine }
+
+    package var sessions: Sessions { machine.sessions }
+
+    /// Slots ascend. Slots without a command are left out.
+    @discardableResult
+    package mutating func apply(_ command: SessionCommand, slot: UInt64, stamp: UInt64) throws -> Outcome {
+        precondition(slot > appliedUpTo, "slots are applied in their order")
+        appliedUpTo = slot
+        return try machine.apply(command, slot: slot, stamp: stamp, to: &rows)
+    }
+
+    /// `bytes` is the payload of a log entry of kind *command*.
+    @discardableResult
+    package mutating func apply(bytes: [UInt8], slot: UInt64, stamp: UInt64) throws -> Outcome {
+        try apply(SessionCommand(bytes: bytes), slot: slot, stamp: stamp)
+    }
+
+    package func answer(_ query: Query, at time: UInt64 = 0) throws -> Outcome { try machine.answer(query, from: rows, at: time) }
+
+    /// A table that is restored from a backup has no sessions.
+    package mutating func forgetSessions() { machine.forgetSessions() }
+
+    package mutating func takeSessionChanges() -> SessionChanges { machine.takeSessionChanges() }
+}

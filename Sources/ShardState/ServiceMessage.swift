@@ -1,0 +1,46 @@
+package import Commands
+package import Rows
+
+/// A message about a shard between two nodes: from its client to its leader, back, or between its replicas.
+package enum ServiceMessage: Hashable, Sendable {
+    /// Asks the leader to propose this `SessionCommand`, given in its byte form. `previous` is the sequence sent just before it, or 0 at
+    /// the start of a run. A leader that has not proposed `previous` refuses the command, so that one session's commands stay in order.
+    case propose(session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8])
+    /// The outcome of a command, from the leader that applied it.
+    case outcome(session: SessionID, sequence: UInt64, Outcome)
+    /// The sender of this message did not propose the command.
+    case refused(session: SessionID, sequence: UInt64, Refusal)
+    case query(token: UInt64, Query)
+    case answer(token: UInt64, Outcome)
+    case queryRefused(token: UInt64, Refusal)
+    /// The answer has `byteCount` bytes, which is more than a message may have.
+    case answerTooLarge(token: UInt64, byteCount: UInt64)
+    case snapshotWanted(SnapshotRequest)
+    case snapshotChunk(SnapshotChunk)
+    /// The sender has no snapshot at the requested slot or above, and is not making one. Another replica may have one.
+    case snapshotUnavailable
+    /// Tells the leader the hash of a follower's table at one slot. `isCopy`: the table came from a peer, and no quorum has had the same
+    /// since.
+    case tableHash(slot: UInt64, hash: UInt64, isCopy: Bool)
+    /// Asks for the hash of the receiver's rows at this slot. The receiver answers with `rowsHash` if it knows the hash.
+    case rowsHashWanted(slot: UInt64)
+    case rowsHash(slot: UInt64, hash: UInt64, isCopy: Bool)
+    /// The sender has no replica of the shard. The answer to the introduction of a replica.
+    case noReplica
+    /// The sender leads the shard from now on. For nodes without a replica, which no heartbeat tells so.
+    case leads
+    /// Asks a member of the group to tell the sender for a while which keys change.
+    case changesWanted
+    /// What an applied command has changed; nil if any key may have changed. The numbers ascend by one, so that the receiver notices a gap. An
+    /// answer without changes has the number of the message before it.
+    case changes(number: UInt64, KeyChanges?)
+}
+
+package enum Refusal: Hashable, Sendable {
+    /// The sender does not lead. Names the node that it takes for the leader, if it knows one.
+    case notLeader(UInt16?)
+    /// A limit has been reached.
+    case busy
+    /// The leader or a majority has no room on its disks.
+    case diskFull
+}

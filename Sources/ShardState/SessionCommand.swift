@@ -1,0 +1,161 @@
+import Commands
+package import Rows
+
+/// A mutation as the log holds it.
+package struct SessionCommand: Hashable, Sendable {
+    package let session: SessionID
+    /// The command's number within its session, from 1.
+    package let sequence: UInt64
+    /// The client has its answers to all sequences below this one, so their outcomes may be forgotten.
+    package let answeredBelow: UInt64
+    /// The sequence that was sent just before this one; 0 if everything before has been answered. A new leader may find this command in the
+    /// log of an earlier leader, without the one before it. Then this command is not applied.
+    package let previous: UInt64
+    package let mutation: Mutation
+    /// The group's time, which the leader adds to a command whose effect depends on it. In milliseconds since 1970; 0 for other commands.
+    package let time: UInt64
+    /// The largest answer that can reach the client. From feature level 3 on, the leader adds it to transactions and to commands on
+    /// collections. A command with a larger answer changes nothing.
+    package let answerBytesMax: UInt32?
+
+    package init(
+        session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, mutation: Mutation, time: UInt64 = 0,
+        answerBytesMax: UInt32? = nil
+    ) {
+        self.session = session
+        self.sequence = sequence
+        self.answeredBelow = answeredBelow
+        self.previous = previous
+        self.mutation = mutation
+        self.time = time
+        self.answerBytesMax = answerBytesMax
+    }
+}
+
+/// The byte form of a command, in the log (as the payload of an entry of kind *command*) and in a proposal that is sent to a leader. It is
+/// replicated and stored on disk. A released form never changes: a new form gets a new version.
+///
+/// The first key has a fixed offset near the front, so that a view over the ledger can show it with `substr`. Numbers are little-endian,
+/// except for the key's length.
+///
+///     offset  size  field
+///     0       1     version: 1
+///     1       1     kind
+///     2       2     length k of the first key, big-endian
+///     4       k     first key; empty for the commands of a session itself, and where there is no key
+///     4 + k   8     session
+///     12 + k  8     sequence
+///     20 + k  8     answeredBelow
+///     28 + k  8     previous
+///     36 + k        the rest: the operands without the first key. For a client's write, `OperandCoder` describes them; for the other kinds,
+///                   `Mutation`. A count is a varint, and a value or a further key is a count of bytes and the bytes.
+///
+/// The ledger's views read this form, in SQL (`migrations/ledger`).
+///
+/// A command whose effect depends on time ends with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
+/// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction or a command on collections.
+///
+/// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
+/// count of bytes and the bytes.
+extension SessionCommand {
+    package static let version: UInt8 = 1
+    private static let longKeyVersion: UInt8 = 2
+    /// The longest first key of version 1. A database's mark can make a stored key longer.
+    package static let keyBytesMax = Int(UInt16.max)
+
+    private static let limitByteCount = MemoryLayout<UInt32>.size
+    private static let timeByteCount = MemoryLayout<UInt64>.size
+
+    package var bytes: [UInt8] {
+        var writer = ByteWriter(capacity: 40 + mutation.byteCount)
+        write(to: &writer)
+        return writer.bytes
+    }
+
+    package func write(to writer: inout ByteWriter) {
+        let key = mutation.firstKey
+        let kind = mutation.kind
+        let isKeyLong = key.count > Self.keyBytesMax
+        writer.write(isKeyLong ? Self.longKeyVersion : Self.version)
+        writer.write(kind)
+        writer.writeBigEndian(isKeyLong ? 0 : UInt16(key.count))
+        if !isKeyLong { writer.write(raw: key) }
+        writer.write(session.rawValue)
+        writer.write(sequence)
+        writer.write(answeredBelow)
+        writer.write(previous)
+        if isKeyLong { writer.write(counted: key) }
+        mutation.writeRest(to: &writer)
+        if let answerBytesMax, Self.hasAnswerLimit(kind: kind) { writer.write(answerBytesMax) }
+        if Self.hasTime(kind: kind) { writer.write(time) }
+    }
+
+    package init(bytes: [UInt8]) throws(CodingError) {
+        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try SessionCommand(from: &reader) }
+    }
+
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        let version = try reader.read(UInt8.self)
+        guard version == Self.version || version == Self.longKeyVersion else { throw .unknownVersion(version) }
+        let kind = try reader.read(UInt8.self)
+        guard Mutation.Kind(rawValue: kind) != nil || Catalog.write(kind, isCollection: false) != nil else { throw .unknownKind(kind) }
+        var key = try reader.read(raw: Int(try reader.readBigEndian(UInt16.self)))
+        let (session, sequence) = (SessionID(rawValue: try reader.read()), try reader.read(UInt64.self))
+        let (answeredBelow, previous) = (try reader.read(UInt64.self), try reader.read(UInt64.self))
+        if version == Self.longKeyVersion {
+            guard key.isEmpty else { throw .malformed("a long key") }
+            key = try reader.readCounted()
+            guard key.count > Self.keyBytesMax else { throw .malformed("a long key") }
+        }
+        let mutation = try Mutation(kind: kind, firstKey: key, restFrom: &reader)
+        let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining == Self.limitByteCount + Self.timeByteCount
+        let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
+        self.init(
+            session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation,
+            time: Self.hasTime(kind: kind) ? try reader.read() : 0, answerBytesMax: answerBytesMax)
+    }
+
+    /// Whether the command has the form of version 2.
+    package static func hasLongKey(_ bytes: [UInt8]) -> Bool { bytes.first == longKeyVersion }
+
+    /// Whether the leader has to add `answerBytesMax` to the command, from feature level 3 on.
+    package static func needsAnswerLimit(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && hasAnswerLimit(kind: bytes[1]) }
+
+    /// Requires that `needsAnswerLimit`, and that the command has no limit yet.
+    package static func add(answerBytesMax: UInt32, to bytes: inout [UInt8]) {
+        withUnsafeBytes(of: answerBytesMax.littleEndian) { bytes.insert(contentsOf: $0, at: bytes.count - timeByteCount) }
+    }
+
+    /// Whether the leader has to carry the command out, instead of proposing it as it is.
+    package static func isProcedure(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.procedure.rawValue }
+
+    /// Whether the leader has to write the group's time into the command before it proposes it.
+    package static func needsTime(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && hasTime(kind: bytes[1]) }
+
+    /// Requires that `needsTime`.
+    package static func write(time: UInt64, into bytes: inout [UInt8]) {
+        withUnsafeBytes(of: time.littleEndian) { bytes.replaceSubrange(bytes.count - $0.count..<bytes.count, with: $0) }
+    }
+
+    /// Whether every replica of a group at this feature level can apply the command. A leader must not propose any other: in the log it
+    /// would stop the other replicas.
+    package static func isReadable(_ bytes: [UInt8], atLevel level: UInt16) -> Bool {
+        guard let command = try? SessionCommand(bytes: bytes) else { return false }
+        // The leader adds the limit. A second one would make the entry unreadable.
+        return command.answerBytesMax == nil && command.mutation.neededLevel <= level && (level >= 3 || !hasLongKey(bytes))
+    }
+
+    /// False for commands that free room or need none: deletes, and a session's own commands. A leader accepts these while a disk is full.
+    package static func needsRoom(_ bytes: [UInt8]) -> Bool { (try? SessionCommand(bytes: bytes))?.mutation.needsRoom ?? true }
+
+    static func hasAnswerLimit(kind: UInt8) -> Bool {
+        kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue
+    }
+
+    private static func hasTime(kind: UInt8) -> Bool { kindsWithTime[Int(kind)] }
+
+    private static let kindsWithTime: [Bool] = (0...UInt8.max).map { kind in
+        hasAnswerLimit(kind: kind) || kind == Mutation.Kind.removeExpired.rawValue
+            || Catalog.write(kind, isCollection: false)?.code.hasTime == true
+    }
+}

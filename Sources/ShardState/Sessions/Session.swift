@@ -1,0 +1,56 @@
+import Commands
+import Rows
+
+/// One open session.
+package struct Session: Hashable, Sendable {
+    package let id: SessionID
+    /// In milliseconds of the log's stamps.
+    package let timeToLive: UInt64
+    /// The stamp of the session's latest command. It never decreases.
+    package private(set) var lastStamp: UInt64
+    package private(set) var kept: KeptOutcomes
+
+    init(id: SessionID, timeToLive: UInt64, stamp: UInt64, answeredBelow: UInt64) {
+        self.id = id
+        self.timeToLive = timeToLive
+        lastStamp = stamp
+        kept = KeptOutcomes(base: max(1, answeredBelow))
+    }
+
+    package func isExpired(at stamp: UInt64) -> Bool {
+        let (deadline, overflows) = lastStamp.addingReportingOverflow(timeToLive)
+        return !overflows && stamp > deadline
+    }
+
+    /// Renews the session, and forgets the outcomes below `answeredBelow`, since the client has these answers.
+    mutating func renew(at stamp: UInt64, answeredBelow: UInt64) {
+        lastStamp = max(lastStamp, stamp)
+        kept.forget(below: answeredBelow)
+    }
+
+    /// The outcome of a command that must not be applied, or not again; nil if it is to be applied.
+    func settled(_ sequence: UInt64, after previous: UInt64) -> Outcome? {
+        if sequence < kept.base { return .failed(.alreadyAnswered) }
+        if let outcome = kept[sequence] { return outcome }
+        if previous >= kept.base, kept[previous] == nil { return .failed(.outOfOrder) }
+        if sequence - kept.base >= UInt64(Sessions.outcomesMax) || kept.byteCount >= Sessions.outcomeBytesMax {
+            return .failed(.sessionFull)
+        }
+        return nil
+    }
+
+    mutating func keep(_ outcome: Outcome, for sequence: UInt64) { kept.keep(outcome, for: sequence) }
+}
+
+extension Session {
+    var record: SessionRecord {
+        SessionRecord(id: id, timeToLive: timeToLive, lastStamp: lastStamp, answeredBelow: kept.base, results: kept.bytes)
+    }
+
+    init(record: SessionRecord) throws(CodingError) {
+        id = record.id
+        timeToLive = record.timeToLive
+        lastStamp = record.lastStamp
+        kept = try KeptOutcomes(base: record.answeredBelow, bytes: record.results, widthMax: Sessions.outcomesMax)
+    }
+}

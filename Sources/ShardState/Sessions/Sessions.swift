@@ -1,0 +1,148 @@
+package import Commands
+package import Rows
+
+/// Every open session of a shard. This is replicated state: it is the same on every replica at the same slot.
+///
+/// A client that gets no answer sends its command again, perhaps through another node, so the log may hold the command twice. The first one
+/// is applied. The second one is answered with the kept outcome (Ongaro's thesis, §6.3). A command is refused if its session may have
+/// forgotten it, so it is never applied twice.
+package struct Sessions: Sendable {
+    /// The largest distance between a sequence and the lowest one that its session keeps.
+    package static let outcomesMax = 8192
+    /// A session that keeps this many bytes of outcomes applies nothing more. The last outcome may exceed the limit.
+    package static let outcomeBytesMax = 16 << 20
+    /// The most sessions that may be open. Each process of a node opens one, which stays open until it expires.
+    package static let sessionsMax = 1024
+
+    /// Ascending by id.
+    private var entries: [Entry] = []
+    /// Sessions that are no longer open, and that `takeChanges` has not returned yet. Ascending.
+    private var removed: [SessionID] = []
+    /// The index of the session used last. The next command mostly belongs to the same one.
+    private var latest = 0
+
+    private struct Entry: Sendable {
+        var session: Session
+        /// The session has changed since the last `takeChanges`.
+        var isChanged: Bool
+    }
+
+    /// What has to be done with a command.
+    package enum Admission: Hashable, Sendable {
+        /// Do not apply it: this is its outcome.
+        case settled(Outcome)
+        /// Apply it, and keep its outcome in the session at this index.
+        case fresh(index: Int)
+    }
+
+    package init() {}
+
+    package var count: Int { entries.count }
+
+    package var isEmpty: Bool { entries.isEmpty }
+
+    /// Ascending by id.
+    package var records: [SessionRecord] { entries.map(\.session.record) }
+
+    /// Nil if the session is not open. An expired session stays open until another one opens.
+    package func session(_ id: SessionID) -> Session? {
+        let index = firstIndex(notBelow: id)
+        return index < entries.count && entries[index].session.id == id ? entries[index].session : nil
+    }
+
+    /// Checks a command before it is applied. A session's own commands are carried out here. They are harmless when repeated, so their
+    /// sequences do not matter, and no outcome is kept.
+    package mutating func admit(_ command: SessionCommand, stamp: UInt64) -> Admission {
+        if case .openSession(let timeToLive) = command.mutation {
+            return .settled(open(command, timeToLive: timeToLive, stamp: stamp))
+        }
+        guard let index = self.index(of: command.session), !entries[index].session.isExpired(at: stamp) else {
+            return .settled(.failed(.noSession))
+        }
+        entries[index].isChanged = true
+        entries[index].session.renew(at: stamp, answeredBelow: command.answeredBelow)
+        if case .keepSession = command.mutation { return .settled(.done) }
+        if let outcome = entries[index].session.settled(command.sequence, after: command.previous) { return .settled(outcome) }
+        return .fresh(index: index)
+    }
+
+    /// Has to follow directly after `admit` has returned `fresh`.
+    package mutating func keep(_ outcome: Outcome, of command: SessionCommand, at index: Int) {
+        precondition(entries[index].session.id == command.session, "an outcome is kept in its own session")
+        // A script whose premises have failed keeps its sequence for the next attempt, and the commands behind it wait for that.
+        if case .failed(.outOfOrder) = outcome { return }
+        entries[index].session.keep(outcome, for: command.sequence)
+    }
+
+    /// The changes since the last call. The caller writes them in the same transaction as the rows.
+    package mutating func takeChanges() -> SessionChanges {
+        var changed: [SessionRecord] = []
+        for index in entries.indices where entries[index].isChanged {
+            changed.append(entries[index].session.record)
+            entries[index].isChanged = false
+        }
+        defer { removed = [] }
+        return SessionChanges(changed: changed, removed: removed)
+    }
+
+    /// Takes the records as the table holds them, in any order.
+    package init(records: [SessionRecord]) throws(CodingError) {
+        for record in records { entries.append(Entry(session: try Session(record: record), isChanged: false)) }
+        entries.sort { $0.session.id < $1.session.id }
+        guard zip(entries, entries.dropFirst()).allSatisfy({ $0.session.id < $1.session.id }) else {
+            throw .malformed("the sessions: one stands there twice")
+        }
+    }
+
+    private mutating func open(_ command: SessionCommand, timeToLive: UInt64, stamp: UInt64) -> Outcome {
+        if let index = self.index(of: command.session) {
+            // If an expired session were opened again, it would have forgotten what it has applied.
+            guard !entries[index].session.isExpired(at: stamp) else { return .failed(.noSession) }
+            entries[index].isChanged = true
+            entries[index].session.renew(at: stamp, answeredBelow: command.answeredBelow)
+            return .done
+        }
+        removeExpired(at: stamp)
+        guard entries.count < Self.sessionsMax else { return .failed(.sessionFull) }
+        let session = Session(id: command.session, timeToLive: timeToLive, stamp: stamp, answeredBelow: command.answeredBelow)
+        entries.insert(Entry(session: session, isChanged: true), at: firstIndex(notBelow: session.id))
+        removed.removeAll { $0 == session.id }
+        return .done
+    }
+
+    private mutating func removeExpired(at stamp: UInt64) {
+        let expired = entries.lazy.map(\.session).filter { $0.isExpired(at: stamp) }.map(\.id)
+        removed = (removed + expired).sorted()
+        entries.removeAll { $0.session.isExpired(at: stamp) }
+    }
+
+    private mutating func index(of id: SessionID) -> Int? {
+        if latest < entries.count, entries[latest].session.id == id { return latest }
+        let index = firstIndex(notBelow: id)
+        guard index < entries.count, entries[index].session.id == id else { return nil }
+        latest = index
+        return index
+    }
+
+    private func firstIndex(notBelow id: SessionID) -> Int {
+        var low = 0
+        var high = entries.count
+        while low < high {
+            let middle = (low + high) / 2
+            if entries[middle].session.id < id { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
+
+/// Two values are equal if the same sessions are open and keep the same outcomes, whatever `takeChanges` has returned.
+extension Sessions: Hashable {
+    package static func == (left: Sessions, right: Sessions) -> Bool {
+        left.entries.elementsEqual(right.entries) { $0.session == $1.session }
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(entries.count)
+        for entry in entries { hasher.combine(entry.session) }
+    }
+}

@@ -1,0 +1,169 @@
+package import Commands
+import Hashing
+package import Rows
+
+/// Commands for keys of one shard that take effect together, at one slot, or not at all.
+package struct Transaction: Hashable, Sendable {
+    /// What must still hold when the transaction is applied. Otherwise nothing happens.
+    package let conditions: [WatchedKey]
+    /// What a script has found, and must still find. Without a script, there are none.
+    package let expected: [ExpectedRow]
+    package let commands: [Command]
+    /// What a script has answered. It is then the outcome, instead of those of the commands.
+    package let reply: [UInt8]?
+
+    package init(conditions: [WatchedKey], expected: [ExpectedRow] = [], commands: [Command], reply: [UInt8]? = nil) {
+        self.conditions = conditions
+        self.expected = expected
+        self.commands = commands
+        self.reply = reply
+    }
+
+    /// The largest size of all answers of a transaction that only reads. It is more than a gateway holds for its clients.
+    package static let readBytesMax = 256 << 20
+
+    /// Nil unless these are a script's effects of feature level 3.
+    package var premises: Premises? { if case .query(.premises(let premises))? = commands.first { premises } else { nil } }
+
+    package func resting(on premises: Premises) -> Transaction {
+        Transaction(conditions: conditions, expected: expected, commands: [.query(.premises(premises))] + commands, reply: reply)
+    }
+
+    package var writes: [any WriteOperation] { commands.compactMap { if case .mutation(.write(let write)) = $0 { write } else { nil } } }
+
+    var keys: CommandKeys {
+        // A script must not count on the rows that are left of keys which have moved. Release 0.2.0 applies its effects all the same.
+        let named = conditions.map(\.key) + commands.flatMap(\.keys.all) + (premises == nil ? [] : expected.map(\.key))
+        return named.isEmpty ? .none : .several(named)
+    }
+
+    /// The first key of the first mutation that has one, by which the log shows the transaction.
+    var firstWrittenKey: [UInt8] {
+        for case .mutation(let mutation) in commands where !mutation.firstKey.isEmpty { return mutation.firstKey }
+        return []
+    }
+
+    /// Whether it changes nothing, so that it need not go through the log.
+    package var isReadOnly: Bool {
+        commands.allSatisfy { if case .query = $0 { true } else { false } }
+    }
+}
+
+/// A key, and the slot of the command that wrote it last. If the key did not exist, its version in `AbsentKeys`, or 0.
+package struct WatchedKey: Hashable, Sendable {
+    package let key: [UInt8]
+    package let modifiedSlot: UInt64
+
+    package init(key: [UInt8], modifiedSlot: UInt64) {
+        self.key = key
+        self.modifiedSlot = modifiedSlot
+    }
+
+    /// `current` is what `Query.modifiedSlots` says now. A key that was absent without a version only has to be absent.
+    package func isUnchanged(_ current: UInt64) -> Bool { current == modifiedSlot || modifiedSlot == 0 && AbsentKeys.isVersion(current) }
+}
+
+/// A row as a script has found it. Scripts that wait for each other can build on rows that have no slot yet, so this names no slot.
+package struct ExpectedRow: Hashable, Sendable {
+    package let key: [UInt8]
+    /// Nil if the key does not exist. A long value is represented by its hash.
+    package let content: [UInt8]?
+    package let expiresAt: UInt64?
+
+    package init(key: [UInt8], content: RowContent?, expiresAt: UInt64?) {
+        self.key = key
+        self.content = content.map(Self.bytes)
+        self.expiresAt = expiresAt
+    }
+
+    /// A short value as it is, and a long one as its hash and its length. Of a collection its row is enough, since that has a hash of the elements.
+    /// The last byte tells them apart.
+    private static func bytes(of content: RowContent) -> [UInt8] {
+        switch content {
+        case .collection(let collection): collection.bytes + [1 + collection.kind.rawValue]
+        case .string(let value) where value.count <= 64: value + [0]
+        case .string(let value): SHA1.hash(value) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
+        }
+    }
+
+    fileprivate init(key: [UInt8], content: [UInt8]?, expiresAt: UInt64?) {
+        self.key = key
+        self.content = content
+        self.expiresAt = expiresAt
+    }
+
+    func holds(in rows: some ReadableRows) throws -> Bool {
+        let state = try rows.state(of: key)
+        return try ExpectedRow(key: key, content: rows.content(of: key, state), expiresAt: state?.expiresAt) == self
+    }
+}
+
+/// The byte form: count of conditions, then for each the key and its slot u64; count of expected rows, then for each the key, its optional
+/// content, and 0 or when it expires u64; the optional reply; count of commands, then for each 0 u8 and a query in its own
+/// form, or the kind u8, the first key and the rest of a mutation.
+extension Transaction {
+    var byteCount: Int {
+        let commandBytes = commands.reduce(15 + (reply?.count ?? 0)) { $0 + $1.byteCount }
+        let expectedBytes = expected.reduce(commandBytes) { $0 + $1.key.count + ($1.content?.count ?? 0) + 14 }
+        return conditions.reduce(expectedBytes) { $0 + $1.key.count + 11 }
+    }
+
+    func write(to writer: inout ByteWriter) {
+        conditions.write(to: &writer)
+        writer.writeVarint(UInt64(expected.count))
+        for row in expected {
+            writer.write(counted: row.key)
+            writer.write(optional: row.content)
+            writer.write(row.expiresAt ?? 0)
+        }
+        writer.write(optional: reply)
+        writer.writeVarint(UInt64(commands.count))
+        for command in commands {
+            switch command {
+            case .query(let query):
+                writer.write(0 as UInt8)
+                writer.write(counted: query.bytes)
+            case .mutation(let mutation):
+                writer.write(mutation.kind)
+                writer.write(counted: mutation.firstKey)
+                mutation.writeRest(to: &writer)
+            }
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        let conditions = try [WatchedKey](from: &reader)
+        var expected: [ExpectedRow] = []
+        for _ in 0..<(try reader.readCount()) {
+            let (key, content, expiresAt) = (try reader.readCounted(), try reader.readOptional(), try reader.read(UInt64.self))
+            expected.append(ExpectedRow(key: key, content: content, expiresAt: expiresAt == 0 ? nil : expiresAt))
+        }
+        let reply = try reader.readOptional()
+        var commands: [Command] = []
+        for _ in 0..<(try reader.readCount()) { commands.append(try Self.part(from: &reader)) }
+        self.init(conditions: conditions, expected: expected, commands: commands, reply: reply)
+    }
+
+    private static func part(from reader: inout ByteReader) throws(CodingError) -> Command {
+        let (kind, bytes) = (try reader.read(UInt8.self), try reader.readCounted())
+        guard kind == 0 else { return .mutation(.write(try Mutation.write(kind: kind, firstKey: bytes, restFrom: &reader))) }
+        // The check precedes decoding, since deeply nested transactions would overflow the stack.
+        guard !Query.isTransaction(bytes) else { throw .malformed("a transaction in another one") }
+        return .query(try Query(bytes: bytes))
+    }
+}
+
+extension [WatchedKey] {
+    func write(to writer: inout ByteWriter) {
+        writer.writeVarint(UInt64(count))
+        for watched in self {
+            writer.write(counted: watched.key)
+            writer.write(watched.modifiedSlot)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        self = []
+        for _ in 0..<(try reader.readCount()) { append(WatchedKey(key: try reader.readCounted(), modifiedSlot: try reader.read())) }
+    }
+}

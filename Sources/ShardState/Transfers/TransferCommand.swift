@@ -1,0 +1,204 @@
+package import Rows
+
+/// What the shard that has keys, and the one that gets them, write into their logs while the keys move.
+package enum TransferCommand: Hashable, Sendable {
+    /// Records the shard's first range: it serves these keys and no others. If they are awaited, it serves none before a split has brought them.
+    case claim(KeyBounds, isAwaited: Bool)
+
+    // To the shard that has the keys.
+
+    /// Begins a new attempt to copy the keys. The outcome is its number, and the stage that the transfer had reached before.
+    case begin(receiver: UInt32, KeyBounds)
+    /// The receiver has lost what it had, and the keys are served here again.
+    case takeBack(receiver: UInt32, attempt: UInt64)
+    /// The shard does not serve the keys any more. The outcome is the log's time, and how many slots have been used.
+    case handOver(receiver: UInt32, attempt: UInt64)
+    /// The receiver serves the keys: deletes some of their rows whose ids are above `after`. The outcome is where to go on, or 0 at the
+    /// end.
+    case remove(receiver: UInt32, after: UInt64)
+
+    // To the shard that gets the keys.
+
+    /// Empties the shard for the keys of a new attempt. The outcome is 1 if the shard serves them already, and otherwise 0.
+    case prepare(attempt: UInt64, KeyBounds)
+    /// Only the former shard decides what has expired, so the rows are written as if no time had passed. Release 0.2.0 went by this shard's time.
+    case put(attempt: UInt64, [TransferredRow], ignoresExpiry: Bool = true)
+    case libraries(attempt: UInt64, LibraryChange)
+    /// The former shard's versions for `WATCH`, as of the hand-over.
+    case absentKeys(attempt: UInt64, AbsentKeys)
+    /// The shard has all keys, and serves them from now on.
+    case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64)
+
+    var neededLevel: UInt16 {
+        switch self {
+        case .claim, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
+        case .begin, .takeBack, .handOver, .remove, .prepare, .put, .open: 2
+        }
+    }
+}
+
+/// A part of a key that moves. `modifiedSlot` is what `WATCH` knows the key by in its former shard.
+package enum TransferredRow: Hashable, Sendable {
+    case string(key: [UInt8], value: [UInt8], expiresAt: UInt64?, modifiedSlot: UInt64? = nil)
+    /// The key's row alone. `isNew`: the receiver has no such collection yet, and drops whatever the key has there.
+    case collection(key: [UInt8], Collection, expiresAt: UInt64?, isNew: Bool, modifiedSlot: UInt64? = nil)
+    /// Elements of a collection that the receiver has. An element without a value is gone.
+    case elements(key: [UInt8], [ChangedElement])
+    case removed(key: [UInt8])
+
+    package struct ChangedElement: Hashable, Sendable {
+        package let subkey: [UInt8]
+        package let value: [UInt8]?
+
+        package init(subkey: [UInt8], value: [UInt8]?) {
+            self.subkey = subkey
+            self.value = value
+        }
+    }
+
+    package var byteCount: Int {
+        switch self {
+        case .string(let key, let value, _, _): key.count + value.count + 24
+        case .collection(let key, _, _, _, _): key.count + 100
+        case .elements(let key, let changes): changes.reduce(key.count + 8) { $0 + $1.subkey.count + ($1.value?.count ?? 0) + 6 }
+        case .removed(let key): key.count + 4
+        }
+    }
+}
+
+/// The byte form: what it is u8, then the operands in their order. Shards are u32; attempts, ids, times and slots u64; keys as in `KeyTransfer.swift`;
+/// rows as a count and each.
+extension TransferCommand {
+    var byteCount: Int {
+        switch self {
+        case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
+        case .takeBack, .handOver, .remove, .open: 25
+        case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
+        case .libraries(_, let change): change.byteCount + 9
+        case .absentKeys(_, let keys): keys.byteCount + 9
+        }
+    }
+
+    func write(to writer: inout ByteWriter) {
+        func write(_ number: UInt8, _ receiver: UInt32? = nil, _ numbers: UInt64..., keys: KeyBounds? = nil) {
+            writer.write(number)
+            if let receiver { writer.write(receiver) }
+            for number in numbers { writer.write(number) }
+            if let keys {
+                writer.write(counted: keys.lower)
+                writer.write(optional: keys.upper)
+            }
+        }
+        switch self {
+        case .begin(let receiver, let keys): write(1, receiver, keys: keys)
+        case .takeBack(let receiver, let attempt): write(2, receiver, attempt)
+        case .handOver(let receiver, let attempt): write(3, receiver, attempt)
+        case .remove(let receiver, let after): write(4, receiver, after)
+        case .prepare(let attempt, let keys): write(5, nil, attempt, keys: keys)
+        case .put(let attempt, let parts, let ignoresExpiry):
+            write(ignoresExpiry ? 8 : 6, nil, attempt)
+            writer.writeVarint(UInt64(parts.count))
+            for part in parts { part.write(to: &writer) }
+        case .open(let attempt, let time, let slotsBefore): write(7, nil, attempt, time, slotsBefore)
+        case .libraries(let attempt, let change):
+            write(9, nil, attempt)
+            change.write(to: &writer)
+        case .absentKeys(let attempt, let keys):
+            write(12, nil, attempt)
+            keys.write(to: &writer)
+        case .claim(let keys, let isAwaited): write(isAwaited ? 11 : 10, keys: keys)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        let number = try reader.read(UInt8.self)
+        switch number {
+        case 1: self = .begin(receiver: try reader.read(), try KeyBounds(from: &reader))
+        case 2: self = .takeBack(receiver: try reader.read(), attempt: try reader.read())
+        case 3: self = .handOver(receiver: try reader.read(), attempt: try reader.read())
+        case 4: self = .remove(receiver: try reader.read(), after: try reader.read())
+        case 5: self = .prepare(attempt: try reader.read(), try KeyBounds(from: &reader))
+        case 6, 8:
+            let attempt = try reader.read(UInt64.self)
+            var parts: [TransferredRow] = []
+            for _ in 0..<(try reader.readCount()) { parts.append(try TransferredRow(from: &reader)) }
+            self = .put(attempt: attempt, parts, ignoresExpiry: number == 8)
+        case 7: self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read())
+        case 9: self = .libraries(attempt: try reader.read(), try LibraryChange(from: &reader))
+        case 10, 11: self = .claim(try KeyBounds(from: &reader), isAwaited: number == 11)
+        case 12: self = .absentKeys(attempt: try reader.read(), try AbsentKeys(from: &reader))
+        default: throw .malformed("a transfer of keys")
+        }
+    }
+}
+
+extension KeyBounds {
+    fileprivate init(from reader: inout ByteReader) throws(CodingError) {
+        self.init(lower: try reader.readCounted(), upper: try reader.readOptional())
+    }
+}
+
+/// The byte form: 1 string, 2 collection, 3 new collection, 4 elements or 5 removed u8; the key; then a value and when it expires u64 (0 for never); or
+/// the collection's kind u8, bytes and expiry; or a count of elements, each with its subkey and its optional value. If the first byte has bit 7 set,
+/// the modified slot follows it as a varint.
+extension TransferredRow {
+    private static let hasSlot: UInt8 = 0x80
+
+    fileprivate func write(to writer: inout ByteWriter) {
+        func write(form: UInt8, _ modifiedSlot: UInt64?) {
+            writer.write(modifiedSlot == nil ? form : form | Self.hasSlot)
+            if let modifiedSlot { writer.writeVarint(modifiedSlot) }
+        }
+        switch self {
+        case .string(let key, let value, let expiresAt, let modifiedSlot):
+            write(form: 1, modifiedSlot)
+            writer.write(counted: key)
+            writer.write(counted: value)
+            writer.write(expiresAt ?? 0)
+        case .collection(let key, let collection, let expiresAt, let isNew, let modifiedSlot):
+            write(form: isNew ? 3 : 2, modifiedSlot)
+            writer.write(counted: key)
+            writer.write(collection.kind.rawValue)
+            writer.write(counted: collection.bytes)
+            writer.write(expiresAt ?? 0)
+        case .elements(let key, let changes):
+            writer.write(4 as UInt8)
+            writer.write(counted: key)
+            writer.writeVarint(UInt64(changes.count))
+            for change in changes {
+                writer.write(counted: change.subkey)
+                writer.write(optional: change.value)
+            }
+        case .removed(let key):
+            writer.write(5 as UInt8)
+            writer.write(counted: key)
+        }
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(CodingError) {
+        let first = try reader.read(UInt8.self)
+        let form = first & ~Self.hasSlot
+        let modifiedSlot = form == first ? nil : try reader.readVarint()
+        let key = try reader.readCounted()
+        func expiry(_ reader: inout ByteReader) throws(CodingError) -> UInt64? {
+            let instant = try reader.read(UInt64.self)
+            return instant == 0 ? nil : instant
+        }
+        switch form {
+        case 1: self = .string(key: key, value: try reader.readCounted(), expiresAt: try expiry(&reader), modifiedSlot: modifiedSlot)
+        case 2, 3:
+            guard let kind = Collection.Kind(rawValue: try reader.read()),
+                let collection = Collection(kind: kind, bytes: try reader.readCounted())
+            else { throw .malformed("a collection") }
+            self = .collection(key: key, collection, expiresAt: try expiry(&reader), isNew: form == 3, modifiedSlot: modifiedSlot)
+        case 4 where modifiedSlot == nil:
+            var changes: [ChangedElement] = []
+            for _ in 0..<(try reader.readCount()) {
+                changes.append(ChangedElement(subkey: try reader.readCounted(), value: try reader.readOptional()))
+            }
+            self = .elements(key: key, changes)
+        case 5 where modifiedSlot == nil: self = .removed(key: key)
+        default: throw .malformed("a row that moves")
+        }
+    }
+}

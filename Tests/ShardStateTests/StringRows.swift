@@ -1,0 +1,18 @@
+import Rows
+
+/// Rows of strings alone, for tests that need no collections.
+protocol StringRows: Rows {}
+
+extension StringRows {
+    var others: OtherDatabases { OtherDatabases() }
+    mutating func forgetTime() {}
+    func collection(of key: [UInt8]) -> Collection? { nil }
+    func element(at place: [UInt8], of collection: UInt64) -> [UInt8]? { nil }
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] { [] }
+    var nextCollection: UInt64 { largestID + 1 }
+    mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) {}
+    mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {}
+    mutating func removeElement(at place: [UInt8], of collection: UInt64) {}
+    mutating func release(_ key: [UInt8]) {}
+    mutating func removeElements(of collection: Collection) {}
+}
