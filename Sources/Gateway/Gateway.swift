@@ -196,14 +196,13 @@ extension Gateway {
         try indexes.map { (index) throws(RequestError) in database.stored(try parser.name(arguments, index)) }
     }
 
-    /// Nil unless the shard's leader has to run the request as a procedure, because the log can't take its operation. A transaction may
-    /// bring a read into the log too.
+    /// Nil unless the shard's leader has to run the request as a procedure. It does so for an operation that the log can't take. It also does so
+    /// within a transaction, which could have so many of these costly operations that it would stall every replica.
     func keysForProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard let operation = parsed.operation, operation.hasProcedureFallback else { return nil }
-        let mayEnterLog = isInTransaction || operation is any WriteOperation
         let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level
-        let fits = operation.byteCount <= limits.commandBytesMax
-        return isKnownToGroup && fits && (operation.isPortable || !mayEnterLog) ? nil : operation.routedKeys.all
+        let isSendable = operation.byteCount <= limits.commandBytesMax && (operation.isPortable || operation is any ReadOperation)
+        return isKnownToGroup && isSendable && !isInTransaction ? nil : operation.routedKeys.all
     }
 }
 

@@ -153,7 +153,7 @@ final class ProcedureRun {
         let write = Redelivery.counted(in: write.anchored(at: time), atLevel: source.featureLevel)
         let command = Command.mutation(.write(write))
         try check(command)
-        if let computed = write as? any ComputedWrite, let outcome = try outcome(ofEffects: computed) { return outcome }
+        if let computed = write as? any ComputedWrite { return try outcome(ofEffects: computed) }
         guard write.code.level <= source.featureLevel else {
             throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
         }
@@ -175,15 +175,13 @@ final class ProcedureRun {
         return outcome
     }
 
-    /// Logs the simpler writes that a write amounts to. Nil if the log can take the write itself, and that is shorter.
-    private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome? {
+    /// Logs the simpler writes that a write amounts to. Their size bounds the time that every replica needs for the entry.
+    private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome {
         let (result, effects): (Outcome, [any WriteOperation]) = try reading {
             do { return try write.effects(on: rows, in: stateMachine.context(now: time)) } catch is WrongKind {
                 return (.failed(.wrongKind), [])
             }
         }
-        let isLoggable = write.isPortable && write.code.level <= source.featureLevel
-        if isLoggable, write.byteCount < effects.reduce(0, { $0 + $1.byteCount }) { return nil }
         for effect in effects { if case .failed(let failure) = try outcome(of: effect) { return .failed(failure) } }
         return result
     }

@@ -109,12 +109,20 @@ import Testing
         #expect(sent == [isProcedure])
     }
 
-    @Test func aScriptLogsTheShorterOfTheElementsAndTheValue() throws {
+    @Test func aScriptLogsTheValueOfAHyperLogLog() throws {
         let script = "for i = 1, 100 do redis.call('PFADD', 'h', string.rep('x', 100000) .. i) end return redis.call('PFADD', 'h', 'short')"
         let (reply, result) = try ScriptShard().evaluate(script)
         #expect(reply == ":1\r\n")
-        #expect(result.transaction.writes.first is SetString)
-        #expect(result.transaction.writes.last?.hasProcedureFallback == true)
+        #expect(!result.transaction.writes.isEmpty && result.transaction.writes.allSatisfy { $0 is SetString })
+    }
+
+    /// A procedure has limits on its time and its effects. A transaction of 100,000 `PFADD`s would take seconds to apply.
+    @Test(arguments: [false, true]) func onlyAPFADDByItselfEntersTheLog(isInTransaction: Bool) throws {
+        let client = try TestClient()
+        for words in isInTransaction ? [["MULTI"], ["PFADD", "a", "x"], ["EXEC"]] : [["PFADD", "a", "x"]] {
+            try client.send(request(words))
+        }
+        #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [isInTransaction])
     }
 
     @Test func elementsAboveTheLimitOfAWriteGoToTheLeader() throws {

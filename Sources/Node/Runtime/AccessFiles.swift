@@ -1,7 +1,7 @@
+// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
+import CDispatch
 import ClusterFile
 import CoreFoundation
-// The compiler counts the C structures of this file as members of the first module that has included their header.
-import CDispatch
 import Encryption
 import Foundation
 import Gateway

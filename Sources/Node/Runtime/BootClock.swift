@@ -1,4 +1,4 @@
-// The compiler counts the C structures of this file as members of the first module that has included their header.
+// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
 import CDispatch
 import Glibc
 import Paxos

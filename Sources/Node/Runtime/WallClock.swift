@@ -1,3 +1,5 @@
+// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
+import CDispatch
 import Glibc
 
 enum WallClock {
