@@ -163,7 +163,7 @@ let package = Package(
         tests("Node", ["Node", "ClusterFile", "Sharding"]),
         tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "Rows", "Commands", "ShardState", "Sharding", "Paxos"]),
         tests("Decree", ["Decree", logging, lifecycle, signals]),
-        tests("Bench", ["Randomness", "Bench", arguments]),
+        tests("Bench", ["Randomness", "RESP", "Bench", arguments]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
         tests("Cluster", ["Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments]),
         tests("Simulator", ["Simulator"]),

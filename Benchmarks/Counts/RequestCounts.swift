@@ -4,7 +4,7 @@ import RESP
 /// Finding the requests of a pipeline, and their arguments, in what a client has sent.
 func registerRequests() {
     let requests = 64
-    let bytes = (1...UInt64(requests)).flatMap { bulkStrings([Array("SET".utf8), Sample.key($0), Sample.value]) }
+    let bytes = (1...UInt64(requests)).flatMap { Reply.strings([Array("SET".utf8), Sample.key($0), Sample.value]).bytes(as: .resp2) }
     Benchmark.register("resp-scan-64", [.allocations]) {
         var scanner = RequestScanner()
         // Room for a request's arguments is made with a client's first.
@@ -12,12 +12,6 @@ func registerRequests() {
         let counts = try Counts.of { try scan(bytes, with: &scanner, expecting: requests) }
         return (counts, requests)
     }
-}
-
-private func bulkStrings(_ arguments: [[UInt8]]) -> [UInt8] {
-    var bytes = Array("*\(arguments.count)\r\n".utf8)
-    for argument in arguments { bytes += Array("$\(argument.count)\r\n".utf8) + argument + Array("\r\n".utf8) }
-    return bytes
 }
 
 private func scan(_ bytes: [UInt8], with scanner: inout RequestScanner, expecting expected: Int) throws {

@@ -1,3 +1,5 @@
+import NIOCore
+
 /// A reply, independent of the protocol version in which it is written.
 package enum Reply: Hashable, Sendable {
     case simple(String)
@@ -33,6 +35,27 @@ package enum Reply: Hashable, Sendable {
 
     package static func string(_ bytes: [UInt8]?) -> Reply { bytes.map(Reply.bulk) ?? .null }
     package static func number(_ value: Int64?) -> Reply { value.map(Reply.integer) ?? .null }
+
+    /// A request has the same bytes as a reply that lists its words.
+    package static func request(_ words: [String]) -> [UInt8] { strings(words.map { Array($0.utf8) }).bytes(as: .resp2) }
+
+    package func bytes(as version: ProtocolVersion) -> [UInt8] {
+        var buffer = ByteBuffer()
+        buffer.write(self, as: version)
+        return Array(buffer.readableBytesView)
+    }
+
+    /// The text of a simple string or a bulk string that `ReplyReader` has read.
+    package var text: String? {
+        switch self {
+        case .simple(let text): text
+        case .bulk(let bytes): String(decoding: bytes, as: UTF8.self)
+        default: nil
+        }
+    }
+
+    /// Empty unless the reply is an `array`.
+    package var items: [Reply] { if case .array(let items) = self { items } else { [] } }
 
     /// Its approximate size in memory.
     package var byteCount: Int {

@@ -17,7 +17,7 @@ package enum LoadedLibrary: Sendable {
             guard case .reply(let reply) = machine.loadLibrary(Script(source).body, hash: SHA1.hexadecimal(source), for: caller) else {
                 throw RequestError("ERR FUNCTION LOAD timeout, or too much memory")
             }
-            var reader = RESPReader()
+            var reader = ReplyReader()
             reply.withUnsafeBytes { reader.append($0) }
             guard case .array(let items)? = try? reader.next() else {
                 self = .error(reply)
@@ -30,7 +30,7 @@ package enum LoadedLibrary: Sendable {
         }
     }
 
-    private static func function(_ value: RESPValue) -> FunctionLibrary.Function? {
+    private static func function(_ value: Reply) -> FunctionLibrary.Function? {
         guard case .array(let fields) = value, fields.count == 3, case .bulk(let name) = fields[0] else { return nil }
         let description: [UInt8]? = if case .bulk(let text) = fields[2] { text } else { nil }
         return FunctionLibrary.Function(name: name, isReadOnly: fields[1] == .bulk([UInt8(ascii: "r")]), description: description)

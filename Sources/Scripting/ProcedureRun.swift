@@ -359,14 +359,6 @@ extension ProcedureRun: ScriptCaller {
     func log(level: Int, _ text: String) { engine.log("script: \(text)") }
 }
 
-extension Reply {
-    func bytes(as version: ProtocolVersion) -> [UInt8] {
-        var buffer = ByteBuffer()
-        buffer.write(self, as: version)
-        return Array(buffer.readableBytesView)
-    }
-}
-
 extension RequestError {
     fileprivate static let notAllowed = RequestError("ERR This Redis command is not allowed from script")
 }

@@ -1,3 +1,4 @@
+import RESP
 import Bench
 import Testing
 
@@ -21,12 +22,12 @@ struct DialectTests {
     @Test(
         "Each kind of reply is told apart, and ends where it ends",
         arguments: [
-            ("+OK\r\n", Reply.done), (":12\r\n", .integer(12)), (":-3\r\n", .integer(-3)), ("$-1\r\n", .absent), ("_\r\n", .absent),
+            ("+OK\r\n", Response.done), (":12\r\n", .integer(12)), (":-3\r\n", .integer(-3)), ("$-1\r\n", .absent), ("_\r\n", .absent),
             ("$3\r\na\r\n\r\n", .value(4..<7)), ("$0\r\n\r\n", .value(4..<4)),
             ("-BUSY too many\r\n", .failure(.init(code: "BUSY", isIndefinite: false))),
             ("-INDETERMINATE no answer\r\n", .failure(.init(code: "INDETERMINATE", isIndefinite: true))),
         ])
-    func redisReplies(text: String, reply: Reply) throws {
+    func redisReplies(text: String, reply: Response) throws {
         let (found, end) = try #require(try read(redis, text + "+NEXT\r\n"))
         #expect(found == reply)
         #expect(end == text.utf8.count)
@@ -102,7 +103,7 @@ struct DialectTests {
         return String(decoding: queue.bytes, as: UTF8.self)
     }
 
-    private func read(_ dialect: Dialect, _ text: String, _ length: Int = .max) throws -> (reply: Reply, end: Int)? {
+    private func read(_ dialect: Dialect, _ text: String, _ length: Int = .max) throws -> (reply: Response, end: Int)? {
         try Array(text.utf8.prefix(length)).withUnsafeBufferPointer { try dialect.reply(in: $0) }
     }
 }

@@ -12,7 +12,7 @@ extension ClusterTests {
             let node = cluster.nodes[0]
             var first = try RESPClient(node.client, seconds: 10)
             var second = try RESPClient(node.client, seconds: 10)
-            func expect(_ reply: RESPValue, _ texts: String...) {
+            func expect(_ reply: Reply, _ texts: String...) {
                 cluster.expect(reply == .array(texts.map { .bulk(Array($0.utf8)) }), "\(reply) instead of \(texts)")
             }
             cluster.expect(try first.ask(["INFO"]).text?.contains("event_loops:2") ?? false, "the node has no two loops")

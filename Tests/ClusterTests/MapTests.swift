@@ -87,7 +87,7 @@ extension ClusterTests {
             let replies = [
                 try client.ask(["EXEC"]), try client.ask(["EVALSHA", script, "1", "az"]), try listener.reply(), try waiter.reply(),
             ]
-            func texts(_ words: String...) -> RESPValue { .array(words.map { .bulk(Array($0.utf8)) }) }
+            func texts(_ words: String...) -> Reply { .array(words.map { .bulk(Array($0.utf8)) }) }
             let expected = [.array([.integer(2)]), .integer(3), texts("message", "news", "1"), texts("az:jobs", "job")]
             cluster.expect(replies == expected, "the clients got \(replies)")
             _ = try loser.ask(["EXEC"])

@@ -138,7 +138,7 @@ extension ClusterTests {
                     _ = try client.ask(["SELECT", "\(answer.database)"])
                     let reply = try client.ask(bytes: answer.words)
                     guard reply != answer.reply else { continue }
-                    let command = RESPValue.array(answer.words.prefix(3).map(RESPValue.bulk)).shown
+                    let command = Reply.array(answer.words.prefix(3).map(Reply.bulk)).shown
                     cluster.fail("\(node.name), database \(answer.database): \(command) is answered \(reply.shown.prefix(200))")
                 }
             }

@@ -1,3 +1,4 @@
+import RESP
 import Gateway
 import Loops
 import NIOCore
@@ -95,6 +96,4 @@ func request(_ words: [String]) -> [UInt8] { request(words.map { Array($0.utf8) 
 
 func request(_ words: String...) -> [UInt8] { request(words) }
 
-func request(_ words: [[UInt8]]) -> [UInt8] {
-    words.reduce(Array("*\(words.count)\r\n".utf8)) { $0 + Array("$\($1.count)\r\n".utf8) + $1 + Array("\r\n".utf8) }
-}
+func request(_ words: [[UInt8]]) -> [UInt8] { Reply.strings(words).bytes(as: .resp2) }

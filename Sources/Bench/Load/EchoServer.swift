@@ -1,3 +1,4 @@
+import RESP
 import Glibc
 
 /// A server that answers each command with the same bytes, or as a test specifies. It serves to measure the load generator itself.
@@ -14,6 +15,7 @@ package final class EchoServer {
     private final class Client {
         var input = ByteQueue(capacity: 65_536)
         var output = ByteQueue(capacity: 4096)
+        var scanner: RequestScanner = RequestScanner()
     }
 
     package let port: Int
@@ -59,15 +61,11 @@ package final class EchoServer {
         guard let client = clients[Int(socket)] else { return }
         let room = client.input.room(65_536)
         let count = recv(socket, room.baseAddress, room.count, 0)
-        guard count > 0 else {
+        client.input.commit(max(0, count))
+        guard count > 0, (try? answerRequests(of: client)) != nil else {
             clients[Int(socket)] = nil
             close(socket)
             return
-        }
-        client.input.commit(count)
-        while let end = Self.commandEnd(client.input.bytes) {
-            client.output.append(answer(UnsafeBufferPointer(rebasing: client.input.bytes[..<end])))
-            client.input.removeFirst(end)
         }
         let bytes = client.output.bytes
         // The answers fit easily into the kernel's send buffer, as long as the client reads them.
@@ -75,26 +73,15 @@ package final class EchoServer {
         client.output.removeAll()
     }
 
+    private func answerRequests(of client: Client) throws(ProtocolError) {
+        while try client.scanner.scan(UnsafeRawBufferPointer(client.input.bytes)) != .incomplete {
+            let end = client.scanner.position
+            client.output.append(answer(UnsafeBufferPointer(rebasing: client.input.bytes[..<end])))
+            client.input.removeFirst(end)
+            client.scanner.reset()
+        }
+    }
+
     package static let ok = Array("+OK\r\n".utf8)
 
-    /// The end of the first command; nil while it is incomplete.
-    private static func commandEnd(_ bytes: UnsafeBufferPointer<UInt8>) -> Int? {
-        guard let (words, start) = number(bytes, at: 0) else { return nil }
-        var end = start
-        for _ in 0..<words {
-            guard let (length, start) = number(bytes, at: end), start + length + 2 <= bytes.count else { return nil }
-            end = start + length + 2
-        }
-        return end
-    }
-
-    /// The number after the type byte, and the start of the next line.
-    private static func number(_ bytes: UnsafeBufferPointer<UInt8>, at start: Int) -> (Int, Int)? {
-        var (number, end) = (0, start + 1)
-        while end < bytes.count, bytes[end] != UInt8(ascii: "\r") {
-            number = number * 10 + Int(bytes[end]) - 48
-            end += 1
-        }
-        return end + 1 < bytes.count ? (number, end + 2) : nil
-    }
 }

@@ -14,7 +14,7 @@ final class LoadConnection {
         /// In a checked load, the number that the value starts with.
         var number = 0
         var repliesLeft: Int
-        var failure: Reply.Failure?
+        var failure: Response.Failure?
     }
 
     enum State {

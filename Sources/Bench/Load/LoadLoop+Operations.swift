@@ -20,13 +20,13 @@ extension LoadLoop {
         return true
     }
 
-    func take(_ reply: Reply, _ connection: LoadConnection, _ now: UInt64) {
+    func take(_ reply: Response, _ connection: LoadConnection, _ now: UInt64) {
         let isRead = connection.pending[0].request == .get
         switch reply {
         case .failure(let failure):
             if connection.pending[0].failure == nil { connection.pending[0].failure = failure }
         case .integer(let count) where !isRead && count < settings.waitFor:
-            let failure = Reply.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
+            let failure = Response.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
             if connection.pending[0].failure == nil { connection.pending[0].failure = failure }
         case .done, .absent: if isRead { recorder.miss(at: now) }
         case .integer, .value: break

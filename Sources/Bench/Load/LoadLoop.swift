@@ -1,3 +1,4 @@
+import RESP
 import DequeModule
 import Glibc
 
@@ -190,7 +191,7 @@ package final class LoadLoop {
     private func abandon(_ connection: LoadConnection, _ code: String, _ now: UInt64) {
         while !connection.pending.isEmpty {
             var pending = connection.pending.removeFirst()
-            pending.failure = Reply.Failure(code: code, isIndefinite: true)
+            pending.failure = Response.Failure(code: code, isIndefinite: true)
             finish(pending, connection, now)
         }
     }

@@ -11,10 +11,7 @@ package struct Server: ~Copyable {
     package init(_ endpoint: Endpoint, _ peer: LoadSettings.Peer = .redis, timeout: Double = 2) throws(BenchFailure) {
         socket = try Self.connected(endpoint, timeout)
         self.endpoint = endpoint
-        switch peer {
-        case .redis: dialect = .redis(RedisDialect())
-        case .etcd: dialect = .etcd(EtcdDialect(endpoint.description))
-        }
+        dialect = peer == .redis ? .redis(RedisDialect()) : .etcd(EtcdDialect(endpoint.description))
     }
 
     private static func connected(_ endpoint: Endpoint, _ timeout: Double) throws(BenchFailure) -> Int32 {
@@ -43,7 +40,7 @@ package struct Server: ~Copyable {
     }
 
     /// Sends a Redis command. Returns the value in its answer, if there is one.
-    mutating func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(RESPValue.request(words), words[0]) }
+    mutating func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(Reply.request(words), words[0]) }
 
     mutating func set(_ key: String, _ value: String) throws(BenchFailure) { _ = try request(.set, key, value) }
     mutating func get(_ key: String) throws(BenchFailure) -> [UInt8]? { try request(.get, key, "") }
@@ -57,9 +54,7 @@ package struct Server: ~Copyable {
 
     /// Sends a POST request with JSON, and returns the body of the answer.
     mutating func post(_ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {
-        let head =
-            "POST \(path) HTTP/1.1\r\nHost: \(endpoint)\r\nContent-Type: application/json\r\nContent-Length: \(json.utf8.count)\r\n\r\n"
-        let (status, body) = try exchange(Array((head + json).utf8)) { bytes throws(MalformedReply) in
+        let (status, body) = try exchange(EtcdDialect("\(endpoint)").post(path, json)) { bytes throws(MalformedReply) in
             try HTTPResponse.read(bytes).map { (($0.status, Array(bytes[$0.body])), $0.end) }
         }
         guard status == 200 else { throw BenchFailure("\(path): HTTP \(status)") }
@@ -68,7 +63,7 @@ package struct Server: ~Copyable {
 
     private mutating func ask(_ bytes: [UInt8], _ name: String) throws(BenchFailure) -> [UInt8]? {
         let dialect = dialect
-        let (reply, value): (Reply, [UInt8]?) = try exchange(bytes) { input throws(MalformedReply) in
+        let (reply, value): (Response, [UInt8]?) = try exchange(bytes) { input throws(MalformedReply) in
             guard let (reply, end) = try dialect.reply(in: input) else { return nil }
             guard case .value(let range) = reply else { return ((reply, nil), end) }
             return ((reply, dialect.decoded(UnsafeBufferPointer(rebasing: input[range]))), end)

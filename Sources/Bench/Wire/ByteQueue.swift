@@ -31,6 +31,8 @@ package struct ByteQueue: ~Copyable {
         bytes.withUnsafeBufferPointer { append($0) }
     }
 
+    mutating func append(text: StaticString) { append(UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)) }
+
     mutating func append(_ bytes: UnsafeBufferPointer<UInt8>) {
         guard let source = bytes.baseAddress, let target = room(bytes.count).baseAddress else { return }
         memcpy(target, source, bytes.count)

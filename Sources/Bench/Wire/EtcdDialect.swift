@@ -1,50 +1,25 @@
+import Foundation
+import RESP
+
 /// etcd's HTTP/JSON gateway. Each request is a POST, and a connection handles one at a time.
 package struct EtcdDialect {
-    private let putHead: [UInt8]
-    private let rangeHead: [UInt8]
-    private let keyField = Array("\r\n\r\n{\"key\":\"".utf8)
-    private let valueField = Array("\",\"value\":\"".utf8)
-    private let close = Array("\"}".utf8)
+    private let host: String
 
-    /// The length of `{"key":"` and `"}`.
-    private static let bracketBytes = 10
+    package init(_ host: String) { self.host = host }
 
-    package init(_ host: String) {
-        putHead = Self.head("/v3/kv/put", host)
-        rangeHead = Self.head("/v3/kv/range", host)
+    /// A read is linearizable, which is etcd's default. The gateway's JSON has binary data in base 64.
+    func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
+        let valueField = request == .set ? #","value":"\#(Data(buffer: value).base64EncodedString())""# : ""
+        let json = #"{"key":"\#(Data(buffer: key).base64EncodedString())"\#(valueField)}"#
+        queue.append(post(request == .set ? "/v3/kv/put" : "/v3/kv/range", json))
     }
 
-    private static func head(_ path: String, _ host: String) -> [UInt8] {
-        Array("POST \(path) HTTP/1.1\r\nHost: \(host)\r\nContent-Type: application/json\r\nContent-Length: ".utf8)
+    func post(_ path: String, _ json: String) -> [UInt8] {
+        let head = "POST \(path) HTTP/1.1\r\nHost: \(host)\r\nContent-Type: application/json\r\nContent-Length: \(json.utf8.count)\r\n\r\n"
+        return Array((head + json).utf8)
     }
 
-    func writeSet(_ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
-        let length = Self.bracketBytes + valueField.count + Base64.length(key.count) + Base64.length(value.count)
-        queue.append(putHead)
-        append(length, to: &queue)
-        queue.append(keyField)
-        Base64.append(key, to: &queue)
-        queue.append(valueField)
-        Base64.append(value, to: &queue)
-        queue.append(close)
-    }
-
-    /// The read is linearizable, which is etcd's default.
-    func writeGet(_ key: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
-        queue.append(rangeHead)
-        append(Self.bracketBytes + Base64.length(key.count), to: &queue)
-        queue.append(keyField)
-        Base64.append(key, to: &queue)
-        queue.append(close)
-    }
-
-    private func append(_ number: Int, to queue: inout ByteQueue) {
-        let digits = Decimal.digitCount(number)
-        Decimal.put(number, endingAt: digits, in: queue.room(digits))
-        queue.commit(digits)
-    }
-
-    func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Reply, end: Int)? {
+    func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Response, end: Int)? {
         guard let (status, body, end) = try HTTPResponse.read(bytes) else { return nil }
         guard status == 200 else { return (.failure(Self.failure(status, bytes, body)), end) }
         // The answer to a put, or to a range request that found no key.
@@ -53,10 +28,10 @@ package struct EtcdDialect {
     }
 
     /// Every etcd error counts as indefinite. A timeout may hide a write that took effect, and other errors arrive too late to be certain.
-    private static func failure(_ status: Int, _ bytes: UnsafeBufferPointer<UInt8>, _ body: Range<Int>) -> Reply.Failure {
+    private static func failure(_ status: Int, _ bytes: UnsafeBufferPointer<UInt8>, _ body: Range<Int>) -> Response.Failure {
         let text = text(of: messageName, in: bytes, body).map { String(decoding: bytes[$0], as: UTF8.self) }
         let message = text?.split(separator: ":").last.map { $0.drop { $0 == " " } }
-        return Reply.Failure(code: message.map(String.init) ?? "HTTP \(status)", isIndefinite: true)
+        return Response.Failure(code: message.map(String.init) ?? "HTTP \(status)", isIndefinite: true)
     }
 
     private static let valueName = Array("\"value\":\"".utf8)

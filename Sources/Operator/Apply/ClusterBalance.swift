@@ -143,7 +143,7 @@ extension ClusterBalance {
         guard let leader = status.leader(of: name) else {
             throw .unavailable("\(name) has no leader at the moment: look with decree status")
         }
-        let reply: RESPValue
+        let reply: Reply
         do throws(QueryError) { reply = try status.ask(leader, ["MIDDLE", name], access, seconds: 60) } catch {
             throw .unavailable(error.reason)
         }

@@ -117,7 +117,7 @@ struct MapChange {
     private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
 
     /// Nil if the node does not answer.
-    private func sendTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> RESPValue? {
+    private func sendTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> Reply? {
         guard status.answers(node) else { return nil }
         do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
             guard error.isAnswer, !error.description.hasPrefix("BUSY") else { return nil }
@@ -168,7 +168,7 @@ struct MapChange {
     /// Sends `DECREE MAP` to the map's leader, or else to any node that has had the map, until there is a definite answer.
     private static func askMap(
         _ arguments: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
-    ) throws(ExitFailure) -> (node: String, reply: RESPValue) {
+    ) throws(ExitFailure) -> (node: String, reply: Reply) {
         let deadline = time(nil) + seconds
         var reason = "the cluster has no map yet: all nodes have to run this release, and to reach each other once"
         repeat {

@@ -6,7 +6,7 @@ package import Sharding
 /// simulator runs it too.
 package struct ShardChanges {
     /// Sends a `DECREE` command to a node, with a timeout.
-    package typealias Ask = (_ node: String, _ arguments: [String], _ seconds: Int) -> Result<RESPValue, QueryError>
+    package typealias Ask = (_ node: String, _ arguments: [String], _ seconds: Int) -> Result<Reply, QueryError>
 
     package struct Round {
         /// The shards that the round has worked on.

@@ -55,7 +55,7 @@ extension ClusterStatus {
     }
 
     /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
-    func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> RESPValue {
+    func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> Reply {
         guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }
         var client = try NodeClient(Address(client: answer.client), access)
         return try client.ask(["DECREE"] + arguments, timeoutSeconds: seconds)

@@ -45,7 +45,7 @@ struct NodeClient: ~Copyable {
     private let address: Address
     private let channel: any Channel
     private let inbox: Inbox
-    private var reader = RESPReader()
+    private var reader = ReplyReader()
     /// Sent before the first request.
     private var login: [String]?
 
@@ -65,26 +65,26 @@ struct NodeClient: ~Copyable {
     }
 
     /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
-    mutating func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> RESPValue {
+    mutating func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> Reply {
         if let arguments = login {
             login = nil
             _ = try ask(arguments)
         }
-        channel.writeAndFlush(ByteBuffer(bytes: RESPValue.request(arguments)), promise: nil)
+        channel.writeAndFlush(ByteBuffer(bytes: Reply.request(arguments)), promise: nil)
         let reply = try reply(by: .now() + .seconds(timeoutSeconds))
         guard case .error(let text) = reply else { return reply }
         let hint = text.hasPrefix("NOAUTH") ? " Name a user with --user, and the password in DECREE_PASSWORD." : ""
         throw QueryError(text + hint, isAnswer: true)
     }
 
-    private mutating func reply(by deadline: DispatchTime) throws(QueryError) -> RESPValue {
+    private mutating func reply(by deadline: DispatchTime) throws(QueryError) -> Reply {
         while true {
             do {
                 if let reply = try reader.next() { return reply }
             } catch {
                 throw QueryError("\(address) answers '\(error.start)': is it a Decree node?")
             }
-            guard reader.waitingBytes <= RESPReader.bulkBytesMax else { throw QueryError("\(address) sends too much") }
+            guard reader.waitingBytes <= ReplyReader.bulkBytesMax else { throw QueryError("\(address) sends too much") }
             switch inbox.take(by: deadline) {
             case .bytes(let bytes): bytes.withUnsafeReadableBytes { reader.append($0) }
             case .ended(let reason): throw QueryError("\(address): \(reason)")

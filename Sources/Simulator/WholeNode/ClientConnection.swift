@@ -75,7 +75,7 @@ final class ClientConnection {
     }
 
     /// The next message of a subscription; nil if none comes in time.
-    func message(within span: TimeSpan) throws -> RESPValue? {
+    func message(within span: TimeSpan) throws -> Reply? {
         guard let socket, try program.wait(atMost: span, until: { !socket.replies.isEmpty }) else { return nil }
         return socket.replies.removeFirst()
     }
@@ -91,14 +91,14 @@ final class ClientConnection {
         guard let life = next.life else { return nil }
         let socket = ClientSocket(to: life) { [weak program] in program?.wake() }
         self.socket = socket
-        socket.send(preamble.flatMap(RESPValue.request), &program.random)
+        socket.send(preamble.flatMap(Reply.request), &program.random)
         guard let replies = try read(preamble.count, socket, { "\(preamble)" }) else { return nil }
         try program.expect(replies.allSatisfy { $0 == .ok }, "replies: \(preamble) is answered \(replies)")
         return socket
     }
 
     /// Nil if the connection ends first.
-    private func read(_ count: Int, _ socket: ClientSocket, _ text: () -> String) throws -> [RESPValue]? {
+    private func read(_ count: Int, _ socket: ClientSocket, _ text: () -> String) throws -> [Reply]? {
         socket.awaitsReplies = true
         defer { socket.awaitsReplies = false }
         // A command may wait for a timeout at several stations, and its node may be paused meanwhile.
@@ -118,7 +118,7 @@ final class ClientConnection {
         return Array(socket.replies.prefix(count))
     }
 
-    private func response(to request: Request, _ replies: [RESPValue]?, sentAt: Instant) throws -> Response {
+    private func response(to request: Request, _ replies: [Reply]?, sentAt: Instant) throws -> Response {
         let now = program.now
         guard let replies else { return Response(fate: .unknown, sentAt: sentAt, answeredAt: now) }
         guard let values = request.values(from: replies) else {

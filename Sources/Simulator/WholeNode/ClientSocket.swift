@@ -10,10 +10,10 @@ final class ClientSocket {
     private weak var life: NodeLife?
     private weak var channel: EmbeddedChannel?
     private let onEvent: () -> Void
-    private var reader = RESPReader()
+    private var reader = ReplyReader()
     private(set) var isOpen = true
     /// The replies that have come, and that the client has not taken.
-    var replies: [RESPValue] = []
+    var replies: [Reply] = []
     /// The gateway's timers matter only while this holds.
     var awaitsReplies = false
 
@@ -57,7 +57,7 @@ final class ClientSocket {
         simulation.after(Self.delay) { [self] in
             guard isOpen else { return }
             bytes.withUnsafeReadableBytes { reader.append($0) }
-            do throws(RESPReader.Malformed) {
+            do throws(MalformedReply) {
                 while let reply = try reader.next() { replies.append(reply) }
             } catch {
                 simulation.fail("replies: a client can't read '\(error.start)'")

@@ -49,7 +49,7 @@ final class Operator {
     }
 
     /// Sends one of Decree's own commands.
-    func ask(_ node: SimulatedNode, _ words: [String]) throws -> Result<RESPValue, QueryError> {
+    func ask(_ node: SimulatedNode, _ words: [String]) throws -> Result<Reply, QueryError> {
         let response = try connections[Int(node.id.rawValue) - 1].send(Request(keyless: ["DECREE"] + words).expecting("ERR", "NOTLEADER"))
         return response.isDone ? .success(response.value) : .failure(QueryError(response.error ?? "no answer"))
     }

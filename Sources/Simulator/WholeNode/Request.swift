@@ -91,16 +91,12 @@ struct Request {
     }
 
     func bytes(of command: [String]) -> [UInt8] {
-        guard !payload.isEmpty else { return RESPValue.request(command) }
-        return command.reduce(into: Array("*\(command.count)\r\n".utf8)) { bytes, word in
-            let content = word == Self.payloadWord ? payload : Array(word.utf8)
-            bytes += Array("$\(content.count)\r\n".utf8) + content + Array("\r\n".utf8)
-        }
+        Reply.strings(command.map { $0 == Self.payloadWord ? payload : Array($0.utf8) }).bytes(as: .resp2)
     }
 
     /// One value for each command, from the replies to everything that was sent. An error of the whole request stands alone. Nil if a watched
     /// key has changed.
-    func values(from replies: [RESPValue]) -> [RESPValue]? {
+    func values(from replies: [Reply]) -> [Reply]? {
         if let error = replies.first(where: { $0.errorText != nil }) { return [error] }
         guard way != .plain, let last = replies.last else { return replies }
         guard case .array(let values) = last else { return nil }
@@ -123,7 +119,7 @@ struct Response {
 
     let fate: Fate
     /// One for each command, if the request is done.
-    var values: [RESPValue] = []
+    var values: [Reply] = []
     var error: String?
     /// `EXEC` has answered null.
     var isAborted = false
@@ -131,12 +127,11 @@ struct Response {
     let answeredAt: Instant
 
     var isDone: Bool { fate == .done }
-    var value: RESPValue { values.first ?? .null }
+    var value: Reply { values.first ?? .null }
 }
 
-extension RESPValue {
+extension Reply {
     var errorText: String? { if case .error(let text) = self { text } else { nil } }
-    var items: [RESPValue] { if case .array(let items) = self { items } else { [] } }
     var number: Int? { if case .integer(let number) = self { Int(number) } else { text.flatMap { Int($0) } } }
 
     /// All strings and numbers, in order, at any depth.
@@ -144,9 +139,8 @@ extension RESPValue {
         switch self {
         case .array(let items): items.flatMap(\.words)
         case .integer(let number): ["\(number)"]
-        case .simple, .bulk: text.map { [$0] } ?? []
         case .error(let text): ["-" + text]
-        case .null: []
+        default: text.map { [$0] } ?? []
         }
     }
 }

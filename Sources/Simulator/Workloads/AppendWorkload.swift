@@ -89,7 +89,7 @@ final class AppendWorkload: NodeWorkload {
         if response.isDone { try check(response.value, contains: before, program) }
     }
 
-    private func elements(_ value: RESPValue) -> [Element] {
+    private func elements(_ value: Reply) -> [Element] {
         switch kind {
         case .list: return value.words.enumerated().map { Element(tag: $1, reply: "\($0 + 1)") }
         case .stream: return value.items.map(\.words).map { Element(tag: $0.last ?? "", reply: $0.first ?? "") }
@@ -103,7 +103,7 @@ final class AppendWorkload: NodeWorkload {
     }
 
     /// Of any two reads, one is the beginning of the other.
-    private func check(_ value: RESPValue, contains tags: [String], _ program: Program) throws {
+    private func check(_ value: Reply, contains tags: [String], _ program: Program) throws {
         let seen = elements(value)
         if let (one, other) = zip(seen, longest).first(where: { $0 != $1 }) {
             try program.fail("appends: one read of \(key) has \(one) where another one has \(other)")

@@ -1,3 +1,5 @@
+import RESP
+
 /// Rate limits: short-lived counters in strings, hashes and fields. Each is written together with its TTL, so none is ever found without one.
 /// No time passes for keys within a script or a transaction.
 final class WindowWorkload: NodeWorkload {

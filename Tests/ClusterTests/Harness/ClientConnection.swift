@@ -8,12 +8,12 @@ final class ClientConnection {
         client = try RESPClient(address, seconds: seconds)
     }
 
-    func ask(_ words: [String]) throws -> RESPValue { try client.ask(words) }
+    func ask(_ words: [String]) throws -> Reply { try client.ask(words) }
 
     /// Sends all requests as one pipeline. Returns the last reply of each group, which for a transaction is that to `EXEC`.
-    func lastReplies(_ groups: [[[String]]]) throws -> [RESPValue] {
+    func lastReplies(_ groups: [[[String]]]) throws -> [Reply] {
         try client.send(groups.flatMap { $0 })
-        var replies: [RESPValue] = []
+        var replies: [Reply] = []
         for group in groups {
             for _ in group.dropLast() { _ = try client.reply() }
             replies.append(try client.reply())

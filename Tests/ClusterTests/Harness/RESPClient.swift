@@ -4,7 +4,7 @@ import RESP
 /// A blocking connection that sends one request at a time. It must stay on one thread.
 struct RESPClient: ~Copyable {
     private let descriptor: Int32
-    private var reader = RESPReader()
+    private var reader = ReplyReader()
 
     enum Failure: Error, Hashable {
         /// No connection, so nothing was sent.
@@ -30,21 +30,19 @@ struct RESPClient: ~Copyable {
         close(descriptor)
     }
 
-    mutating func ask(_ words: [String]) throws(Failure) -> RESPValue {
+    mutating func ask(_ words: [String]) throws(Failure) -> Reply {
         try send([words])
         return try reply()
     }
 
     /// For words that are not text.
-    mutating func ask(bytes words: [[UInt8]]) throws(Failure) -> RESPValue {
-        var request = Array("*\(words.count)\r\n".utf8)
-        for word in words { request += Array("$\(word.count)\r\n".utf8) + word + Array("\r\n".utf8) }
-        try write(request)
+    mutating func ask(bytes words: [[UInt8]]) throws(Failure) -> Reply {
+        try write(Reply.strings(words).bytes(as: .resp2))
         return try reply()
     }
 
     func send(_ commands: [[String]]) throws(Failure) {
-        try write(commands.flatMap { RESPValue.request($0) })
+        try write(commands.flatMap { Reply.request($0) })
     }
 
     private func write(_ request: [UInt8]) throws(Failure) {
@@ -56,7 +54,7 @@ struct RESPClient: ~Copyable {
         }
     }
 
-    mutating func reply() throws(Failure) -> RESPValue {
+    mutating func reply() throws(Failure) -> Reply {
         while true {
             do {
                 if let reply = try reader.next() { return reply }
@@ -79,7 +77,7 @@ struct RESPClient: ~Copyable {
     }
 
     /// Sends one request over a new connection.
-    static func ask(_ address: SocketAddress, _ words: [String], seconds: Double = 5) throws(Failure) -> RESPValue {
+    static func ask(_ address: SocketAddress, _ words: [String], seconds: Double = 5) throws(Failure) -> Reply {
         var client = try RESPClient(address, seconds: seconds)
         return try client.ask(words)
     }

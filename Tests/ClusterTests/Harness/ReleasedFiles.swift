@@ -10,7 +10,7 @@ struct ReleasedFiles: Sendable, CustomTestStringConvertible {
     struct Answer {
         let database: Int
         let words: [[UInt8]]
-        let reply: RESPValue
+        let reply: Reply
     }
 
     let directory: String
@@ -71,7 +71,7 @@ struct ReleasedFiles: Sendable, CustomTestStringConvertible {
 
 /// A reply as JSON. Each character of a string is one byte (Latin-1).
 private struct Recorded: Decodable {
-    let value: RESPValue
+    let value: Reply
 
     init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()

@@ -13,7 +13,7 @@ enum Answer: Hashable, Sendable {
 
     private static let definite = ["UNAVAILABLE", "NOSHARD", "BUSY", "CROSSSHARD"]
 
-    init(_ reply: RESPValue, to request: Workload.Request) {
+    init(_ reply: Reply, to request: Workload.Request) {
         if case .error(let text) = reply {
             let code = text.prefix { $0 != " " }
             self = code == "INDETERMINATE" ? .unknown : Self.definite.contains(String(code)) ? .refused : .unexpected(text)
@@ -26,7 +26,7 @@ enum Answer: Hashable, Sendable {
         self = .result(result)
     }
 
-    private static func result(_ reply: RESPValue, _ request: Workload.Request) -> KeyResult? {
+    private static func result(_ reply: Reply, _ request: Workload.Request) -> KeyResult? {
         switch (request.input, reply) {
         case (.get, .bulk), (.get, .null):
             return .value(reply.text)

@@ -101,7 +101,7 @@ final class CollectionLoad: Sendable {
         }
     }
 
-    private func record(_ job: Int, _ reply: RESPValue?, _ prefix: String, _ cluster: Cluster) {
+    private func record(_ job: Int, _ reply: Reply?, _ prefix: String, _ cluster: Cluster) {
         guard let reply, !reply.isIndeterminate else { return jobs.withLock { _ = $0[prefix, default: Jobs()].unknown.insert(job) } }
         guard !reply.isRefusal else { return pause(milliseconds: 5) }
         cluster.expect(([reply] + reply.items).allSatisfy { $0.errorCode == nil }, "job \(job) of \(prefix) is answered \(reply.shown)")

@@ -121,7 +121,7 @@ struct RollingUpgrade {
     }
 
     /// Asks the preferred leader of the former shard. It answers `OK` once the keys have moved.
-    private func split(_ shard: String, from former: String) -> RESPValue? {
+    private func split(_ shard: String, from former: String) -> Reply? {
         try? RESPClient.ask(cluster.nodes[former == "shard1" ? 0 : 1].client, ["DECREE", "SPLIT", shard])
     }
 

@@ -63,7 +63,7 @@ struct CommandGroup: Sendable {
     }
 
     /// The first command to which two servers have given replies that can't both be right.
-    func difference(_ one: RESPValue, _ other: RESPValue) -> (command: CommandCatalog.Command?, one: RESPValue, other: RESPValue)? {
+    func difference(_ one: Reply, _ other: Reply) -> (command: CommandCatalog.Command?, one: Reply, other: Reply)? {
         if form == .plain { return ReplyComparison(commands[0].traits).agree(one, other) ? nil : (commands[0], one, other) }
         switch (one, other) {
         case (.array(let ones), .array(let others)) where ones.count == commands.count && others.count == commands.count:

@@ -103,7 +103,7 @@ final class ComparingClient {
     }
 
     /// Sends the group to Redis, and compares its reply with that of Decree.
-    private func agree(_ group: CommandGroup, _ ours: RESPValue) throws -> Bool {
+    private func agree(_ group: CommandGroup, _ ours: Reply) throws -> Bool {
         let theirs = try redis.lastReplies([group.requests])[0]
         totals.compared += group.commands.count
         for key in group.keys { history[key, default: []].append("db \(database): \(group)") }
@@ -120,7 +120,7 @@ final class ComparingClient {
     }
 
     private func awaitExpiry(of key: String) throws {
-        func isAboutToExpire(_ reply: RESPValue) -> Bool { if case .integer(0...1_000) = reply { true } else { false } }
+        func isAboutToExpire(_ reply: Reply) -> Bool { if case .integer(0...1_000) = reply { true } else { false } }
         let deadline = Deadline(60)
         while try isAboutToExpire(askDecree(["PTTL", key])) || isAboutToExpire(redis.ask(["PTTL", key])) {
             guard !deadline.isPast else { throw HarnessFailure(description: "\(key) does not expire") }
@@ -128,7 +128,7 @@ final class ComparingClient {
         }
     }
 
-    private func keys(_ ask: ([String]) throws -> RESPValue) throws -> Set<String> {
+    private func keys(_ ask: ([String]) throws -> Reply) throws -> Set<String> {
         var (found, cursor) = (Set<String>(), "0")
         repeat {
             let reply = try ask(["SCAN", cursor, "MATCH", "?:\(number).*", "COUNT", "500"])
@@ -149,7 +149,7 @@ final class ComparingClient {
     }
 
     /// Asks until a node answers. Only for reads.
-    private func askDecree(_ words: [String]) throws -> RESPValue {
+    private func askDecree(_ words: [String]) throws -> Reply {
         let deadline = Deadline(60)
         while !deadline.isPast {
             try connect()

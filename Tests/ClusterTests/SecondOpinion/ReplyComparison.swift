@@ -11,9 +11,9 @@ struct ReplyComparison {
         self.traits = traits
     }
 
-    func agree(_ one: RESPValue, _ other: RESPValue) -> Bool { areClose(canonical(one), canonical(other)) }
+    func agree(_ one: Reply, _ other: Reply) -> Bool { areClose(canonical(one), canonical(other)) }
 
-    private func canonical(_ reply: RESPValue) -> RESPValue {
+    private func canonical(_ reply: Reply) -> Reply {
         guard case .array(let items) = reply else { return reply }
         if traits.contains(.page), items.count == 2, case .array(let page) = items[1] {
             return .array([items[0], .array(canonical(page))])
@@ -21,7 +21,7 @@ struct ReplyComparison {
         return .array(canonical(items))
     }
 
-    private func canonical(_ items: [RESPValue]) -> [RESPValue] {
+    private func canonical(_ items: [Reply]) -> [Reply] {
         var items = items
         if traits.contains(.idle) {
             items = items.map { item in
@@ -40,7 +40,7 @@ struct ReplyComparison {
         return traits.isDisjoint(with: [.pairs, .unordered]) ? items : items.sorted { $0.shown < $1.shown }
     }
 
-    private func areClose(_ one: RESPValue, _ other: RESPValue) -> Bool {
+    private func areClose(_ one: Reply, _ other: Reply) -> Bool {
         if one == other { return true }
         switch (one, other) {
         case (.array(let ones), .array(let others)): return ones.count == others.count && zip(ones, others).allSatisfy(areClose)

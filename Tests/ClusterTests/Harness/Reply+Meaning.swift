@@ -1,6 +1,6 @@
 import RESP
 
-extension RESPValue {
+extension Reply {
     /// The first word of an error.
     var errorCode: String? {
         guard case .error(let text) = self else { return nil }
@@ -13,12 +13,6 @@ extension RESPValue {
     /// The command may have happened, or may still happen.
     var isIndeterminate: Bool { errorCode == "INDETERMINATE" }
 
-    /// Empty if the reply is not an array.
-    var items: [RESPValue] {
-        guard case .array(let items) = self else { return [] }
-        return items
-    }
-
     /// One line for people. Different replies give different lines.
     var shown: String {
         switch self {
@@ -28,6 +22,7 @@ extension RESPValue {
         case .bulk(let bytes): "\"" + bytes.map { Unicode.Scalar($0).escaped(asASCII: true) }.joined() + "\""
         case .null: "null"
         case .array(let items): "[" + items.map(\.shown).joined(separator: ", ") + "]"
+        default: "\(self)"
         }
     }
 }

@@ -1,8 +1,8 @@
 import Foundation
-import RESP
+package import RESP
 
-/// A server's answer.
-package enum Reply: Hashable {
+/// What a load needs to know of a reply, in any protocol.
+package enum Response: Hashable {
     case done
     case integer(Int)
     /// The position of the value within the received bytes.
@@ -23,13 +23,7 @@ package enum Reply: Hashable {
     }
 }
 
-/// The received bytes are not a reply of the expected protocol.
-package struct MalformedReply: Error, Hashable {
-    package let start: String
-
-    init(_ bytes: UnsafeBufferPointer<UInt8>) {
-        start = String(decoding: bytes.prefix(60).prefix { $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }, as: UTF8.self)
-    }
+extension MalformedReply {
 
     func failure(at endpoint: Endpoint) -> BenchFailure { BenchFailure("\(endpoint) answers '\(start)': is it the server it should be?") }
 }
@@ -56,23 +50,21 @@ package enum Dialect {
     /// The first bytes on each connection, and the number of replies to them.
     var greeting: (bytes: [UInt8], replyCount: Int) {
         switch self {
-        case .redis(let dialect): dialect.isReadOnly ? (RESPValue.request(["READONLY"]), 1) : ([], 0)
+        case .redis(let dialect): dialect.isReadOnly ? (Reply.request(["READONLY"]), 1) : ([], 0)
         case .etcd: ([], 0)
         }
     }
 
     package func write(_ request: Request, key: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue)
     {
-        switch (self, request) {
-        case (.redis(let dialect), .set): dialect.writeSet(key, value, into: &queue)
-        case (.redis(let dialect), .get): dialect.writeGet(key, into: &queue)
-        case (.etcd(let dialect), .set): dialect.writeSet(key, value, into: &queue)
-        case (.etcd(let dialect), .get): dialect.writeGet(key, into: &queue)
+        switch self {
+        case .redis(let dialect): dialect.write(request, key, value, into: &queue)
+        case .etcd(let dialect): dialect.write(request, key, value, into: &queue)
         }
     }
 
     /// The first reply and its end; nil while the reply is incomplete.
-    package func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Reply, end: Int)? {
+    package func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Response, end: Int)? {
         switch self {
         case .redis(let dialect): try dialect.reply(in: bytes)
         case .etcd(let dialect): try dialect.reply(in: bytes)
