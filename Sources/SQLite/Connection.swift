@@ -68,6 +68,21 @@ package struct Connection: ~Copyable {
         return text
     }
 
+    package borrowing func rows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row) throws(SQLiteError) -> [Row] {
+        try checkedRows(sql) { .some(read($0)) } ?? []
+    }
+
+    /// Nil as soon as `read` refuses a row.
+    package borrowing func checkedRows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row?) throws(SQLiteError) -> [Row]? {
+        let statement = try prepare(sql)
+        var rows: [Row] = []
+        while try statement.step() {
+            guard let row = read(statement) else { return nil }
+            rows.append(row)
+        }
+        return rows
+    }
+
     package borrowing func setBusyTimeout(milliseconds: Int32) {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }

@@ -70,6 +70,12 @@ package struct Statement: ~Copyable {
         reset()
     }
 
+    /// Runs the statement with these values for its parameters, from the first one on. The list costs an allocation.
+    package borrowing func run(with values: any Parameter...) throws(SQLiteError) {
+        for (offset, value) in values.enumerated() { try value.bind(to: self, at: Int32(offset + 1)) }
+        try run()
+    }
+
     /// Runs the statement to its end. Returns the number of rows that it has changed.
     package borrowing func runCounting() throws(SQLiteError) -> Int {
         while try step() {}
@@ -123,4 +129,21 @@ package struct Statement: ~Copyable {
     private borrowing func check(_ code: Int32) throws(SQLiteError) {
         if code != SQLITE_OK { throw SQLiteError(code: code, database: sqlite3_db_handle(pointer)) }
     }
+}
+
+/// A value that `Statement.run(with:)` can bind.
+package protocol Parameter {
+    func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError)
+}
+
+extension Int64: Parameter {
+    package func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError) { try statement.bind(self, at: index) }
+}
+
+extension UInt64: Parameter {
+    package func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError) { try statement.bind(self, at: index) }
+}
+
+extension String: Parameter {
+    package func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError) { try statement.bind(self, at: index) }
 }

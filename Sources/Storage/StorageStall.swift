@@ -31,12 +31,6 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
     package let milliseconds: Int
     package let obstacle: StorageObstacle
 
-    package init(path: String, milliseconds: Int, obstacle: StorageObstacle) {
-        self.path = path
-        self.milliseconds = milliseconds
-        self.obstacle = obstacle
-    }
-
     package var description: String {
         let waiting = "waiting for \(milliseconds) ms so far"
         switch obstacle {

@@ -26,13 +26,14 @@ struct LedgerContents {
     }
 
     private static func log(_ ledger: borrowing Connection) throws -> [SlottedEntry] {
-        try ledger.rows("SELECT slot, ballot_round, ballot_node, stamp, kind, payload, checksum FROM log ORDER BY slot") { row in
+        try ledger.rows("SELECT slot, ballot_round, ballot_node, stamp, kind, payload, checksum FROM log ORDER BY slot") {
+            row -> SlottedEntry? in
             guard let content = Entry.Content(kind: UInt8(row.unsigned(4)), payload: row.bytes(5)) else { return nil }
             let ballot = Ballot(round: row.unsigned(1), node: NodeID(rawValue: UInt16(row.unsigned(2))))
             let slot = Slot(row.unsigned(0))
             let entry = Entry(ballot: ballot, stamp: Stamp(rawValue: row.unsigned(3)), content: content)
             return entry.checksum(at: slot) == row.unsigned(6) ? SlottedEntry(slot: slot, entry: entry) : nil
-        }
+        }.compactMap(\.self)
     }
 
     /// Rows in free positions are overwritten or deleted once there are no more faults, so only a few may remain.
@@ -51,15 +52,5 @@ struct LedgerContents {
         }
         return expected <= chosenUpTo && !mayHaveGaps
             ? ["durability: chosen up to \(chosenUpTo), and the log has no row at slot \(expected)"] : []
-    }
-}
-
-extension Connection {
-    /// Leaves out the rows for which `read` returns nil.
-    borrowing func rows<Row>(_ sql: String, _ read: (borrowing Statement) throws -> Row?) throws -> [Row] {
-        let statement = try prepare(sql)
-        var rows: [Row] = []
-        while try statement.step() { if let row = try read(statement) { rows.append(row) } }
-        return rows
     }
 }

@@ -86,8 +86,8 @@ struct TableContents {
 
     private static func libraries(_ table: borrowing Connection) throws -> [FunctionLibrary] {
         try table.rows("SELECT name, source, functions FROM function_libraries ORDER BY name") {
-            FunctionLibrary(name: $0.bytes(0), source: $0.bytes(1), functions: try FunctionLibrary(bytes: $0.bytes(2)).functions)
-        }
+            (name: $0.bytes(0), source: $0.bytes(1), functions: $0.bytes(2))
+        }.map { FunctionLibrary(name: $0.name, source: $0.source, functions: try FunctionLibrary(bytes: $0.functions).functions) }
     }
 
     var content: FileCheck.Content {

@@ -57,10 +57,7 @@ struct Identity: Hashable {
         let boot = Boot(count: replica.boot.count + 1, number: number)
         let next = Identity(
             owner: owner, replica: ReplicaIdentity(node: replica.node, incarnation: replica.incarnation, boot: boot), origin: origin)
-        let statement = try connection.prepare("UPDATE identity SET boot = ?1, checksum = ?2")
-        try statement.bind(boot.count, at: 1)
-        try statement.bind(LedgerChecksum.of(next), at: 2)
-        try statement.run()
+        try connection.prepare("UPDATE identity SET boot = ?1, checksum = ?2").run(with: boot.count, LedgerChecksum.of(next))
         try StoredStarts.add(boot, connection)
         return next
     }

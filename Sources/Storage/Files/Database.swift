@@ -11,9 +11,7 @@ enum Database {
 
     /// The connection waits long for locks. A caller that goes on to serve requests sets `busySliceMilliseconds`.
     static func open(_ path: String, _ kind: DatabaseKind, vfs: String?) throws(StorageError) -> Connection {
-        let connection = try stored(path) { () throws(SQLiteError) in
-            try Connection(path: path, access: .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs)
-        }
+        let connection = try connect(path, .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs)
         try Schema.check(connection, path, kind)
         let mode = try stored(path) { () throws(SQLiteError) in
             if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
@@ -25,6 +23,13 @@ enum Database {
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }
         try Schema.upgrade(connection, path, kind)
         return connection
+    }
+
+    /// Neither checks nor upgrades the file.
+    static func connect(_ path: String, _ access: Connection.Access, busyTimeout: Int32 = 0, vfs: String?) throws(StorageError)
+        -> Connection
+    {
+        try stored(path) { () throws(SQLiteError) in try Connection(path: path, access: access, busyTimeout: busyTimeout, vfs: vfs) }
     }
 
     /// Copies the whole write-ahead log into the file, and truncates it. False if another program or a full disk prevents that.

@@ -36,39 +36,17 @@ extension FileSystem {
 
     /// Reads one of the system's own files, which have no length.
     private static func text(of path: String) -> String? {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        var text: [UInt8] = []
-        while text.count < textBytesMax {
-            let piece = [UInt8](unsafeUninitializedCapacity: 1 << 16) { buffer, count in
-                count = max(0, Glibc.read(descriptor, buffer.baseAddress, buffer.count))
-            }
-            if piece.isEmpty { break }
-            text += piece
-        }
-        return String(decoding: text, as: UTF8.self)
+        (try? FileSystem().read(path, at: 0, count: textBytesMax)).map { String(decoding: $0, as: UTF8.self) }
     }
 
     private static let textBytesMax = 4 << 20
-}
 
-extension FileSystem {
     /// Reads a whole file that no connection of this process has open.
     static func readPieces(of path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure("open", path) }
-        defer { close(descriptor) }
-        while true {
-            var isRead = true
-            let bytes = [UInt8](unsafeUninitializedCapacity: 1 << 20) { buffer, count in
-                let got = Glibc.read(descriptor, buffer.baseAddress, buffer.count)
-                isRead = got >= 0
-                count = max(0, got)
-            }
-            guard isRead else { throw failure("read", path) }
-            if bytes.isEmpty { return }
+        var offset: UInt64 = 0
+        while case let bytes = try FileSystem().read(path, at: offset, count: 1 << 20), !bytes.isEmpty {
             piece(bytes)
+            offset += UInt64(bytes.count)
         }
     }
 }

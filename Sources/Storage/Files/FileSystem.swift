@@ -10,7 +10,7 @@ struct FileSystem: StorageFileSystem {
         var parent = path[...]
         while parent.count > 1, parent.hasSuffix("/") { parent = parent.dropLast() }
         let end = parent.lastIndex(of: "/")
-        try Self.sync(directory: end.map { $0 == parent.startIndex ? "/" : String(parent[..<$0]) } ?? ".")
+        try syncDirectory(end.map { $0 == parent.startIndex ? "/" : String(parent[..<$0]) } ?? ".")
     }
 
     func names(in directory: String) throws(StorageError) -> [String] {
@@ -24,7 +24,12 @@ struct FileSystem: StorageFileSystem {
         return names
     }
 
-    func syncDirectory(_ path: String) throws(StorageError) { try Self.sync(directory: path) }
+    func syncDirectory(_ path: String) throws(StorageError) {
+        let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw Self.failure("open directory", path) }
+        defer { close(descriptor) }
+        guard fsync(descriptor) == 0 else { throw Self.failure("sync directory", path) }
+    }
 
     func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
@@ -53,10 +58,4 @@ struct FileSystem: StorageFileSystem {
             errno == ENOSPC || errno == EDQUOT ? .full : .inputOutput, "can't \(action) \(path): \(String(cString: strerror(errno)))")
     }
 
-    fileprivate static func sync(directory: String) throws(StorageError) {
-        let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure("open directory", directory) }
-        defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw failure("sync directory", directory) }
-    }
 }

@@ -11,21 +11,15 @@ extension Schema {
     private static func makeScript(_ kind: DatabaseKind) throws(SQLiteError) -> String {
         let model = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try migrate(model, kind, from: 0)
-        var statements = try texts("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY rowid", model)
-        for table in try texts("SELECT name FROM sqlite_schema WHERE type = 'table'", model) {
-            let row = try texts("SELECT name FROM pragma_table_info('\(table)')", model).map { "quote(\"\($0)\")" }
-            let rows = try texts("SELECT \(row.joined(separator: " || ', ' || ")) FROM \(table)", model)
+        func texts(_ sql: String) throws(SQLiteError) -> [String] { try model.rows(sql) { $0.text(0) } }
+        var statements = try texts("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY rowid")
+        for table in try texts("SELECT name FROM sqlite_schema WHERE type = 'table'") {
+            let row = try texts("SELECT name FROM pragma_table_info('\(table)')").map { "quote(\"\($0)\")" }
+            let rows = try texts("SELECT \(row.joined(separator: " || ', ' || ")) FROM \(table)")
             if !rows.isEmpty { statements.append("INSERT INTO \(table) VALUES (\(rows.joined(separator: "), (")))") }
         }
         statements += ["UPDATE migrations SET applied_at = \(now)", "PRAGMA user_version = \(kind.migrations.count)"]
         return statements.joined(separator: ";\n")
     }
 
-    /// The first column of all rows.
-    private static func texts(_ sql: String, _ connection: borrowing Connection) throws(SQLiteError) -> [String] {
-        let statement = try connection.prepare(sql)
-        var texts: [String] = []
-        while try statement.step() { texts.append(statement.text(0)) }
-        return texts
-    }
 }

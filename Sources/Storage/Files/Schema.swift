@@ -62,10 +62,8 @@ enum Schema {
     private static func nameOperations(_ connection: borrowing Connection) throws(SQLiteError) {
         for operation in Catalog.variants where operation is any WriteOperation {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
-            try insert.bind(Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0), at: 1)
-            try insert.bind(operation.name, at: 2)
-            try insert.bind("\(operation.code.viewSteps)", at: 3)
-            try insert.run()
+            let number = Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0)
+            try insert.run(with: number, operation.name, "\(operation.code.viewSteps)")
         }
     }
 
@@ -103,10 +101,9 @@ enum Schema {
         _ connection: borrowing Connection, _ path: String, _ kind: DatabaseKind, version: Int
     ) throws(StorageError) {
         let recorded = try stored(path) { () throws(SQLiteError) in
-            let statement = try connection.prepare("SELECT number, checksum FROM migrations ORDER BY number")
-            var recorded: [(number: Int, checksum: String)] = []
-            while try statement.step() { recorded.append((Int(statement.integer(0)), statement.text(1))) }
-            return recorded
+            try connection.rows("SELECT number, checksum FROM migrations ORDER BY number") {
+                (number: Int($0.integer(0)), checksum: $0.text(1))
+            }
         }
         guard recorded.map(\.number) == Array(1...max(version, 1)) else {
             throw StorageError(.damaged, "\(path) has schema version \(version), but not the migrations that lead to it")

@@ -49,11 +49,8 @@ enum StoredSettings {
     static func write(_ chosen: ChosenSettings, _ connection: borrowing Connection) throws(SQLiteError) {
         let statement = try connection.prepare(
             "INSERT OR REPLACE INTO replicated_settings (slot, feature_level, alpha, release) VALUES (?1, ?2, ?3, ?4)")
-        try statement.bind(chosen.slot.rawValue, at: 1)
-        try statement.bind(Int64(chosen.settings.level.rawValue), at: 2)
-        try statement.bind(Int64(chosen.settings.alpha), at: 3)
-        try statement.bind(chosen.settings.level.release, at: 4)
-        try statement.run()
+        let level = chosen.settings.level
+        try statement.run(with: chosen.slot.rawValue, Int64(level.rawValue), Int64(chosen.settings.alpha), level.release)
     }
 
     /// Throws if the group uses a feature level that this program does not support. Nothing has been written by then.
@@ -74,14 +71,11 @@ enum StoredSettings {
     /// no version writes.
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [Row]? {
         guard try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = 'replicated_settings'") == 1 else { return [] }
-        let statement = try connection.prepare("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot")
-        var rows: [Row] = []
-        while try statement.step() {
-            guard let slot = statement.count(0), let level = UInt16(exactly: statement.integer(1)), let alpha = statement.count(2),
+        return try connection.checkedRows("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot") { row in
+            guard let slot = row.count(0), let level = UInt16(exactly: row.integer(1)), let alpha = row.count(2),
                 1...UInt64(UInt32.max) ~= alpha
             else { return nil }
-            rows.append(Row(slot: Slot(slot), level: level, alpha: Int(alpha), release: statement.text(3)))
+            return Row(slot: Slot(slot), level: level, alpha: Int(alpha), release: row.text(3))
         }
-        return rows
     }
 }

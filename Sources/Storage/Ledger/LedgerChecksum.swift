@@ -50,9 +50,7 @@ enum LedgerChecksum {
     /// Adds checksums to a ledger that was made before there were any. A row that can't be read gets none, and is refused when the ledger is opened.
     static func fill(_ connection: borrowing Connection) throws(SQLiteError) {
         if let identity = try Identity.row(connection)?.identity {
-            let update = try connection.prepare("UPDATE identity SET checksum = ?1")
-            try update.bind(of(identity), at: 1)
-            try update.run()
+            try connection.prepare("UPDATE identity SET checksum = ?1").run(with: of(identity))
         }
         let row = try connection.prepare(Acceptor.select)
         guard try row.step(), var acceptor = Acceptor.row(row)?.acceptor else { return }

@@ -74,11 +74,7 @@ struct LedgerFile: ~Copyable {
     /// Only for people who read the log: a ballot names its leader by number.
     private static func write(nodeNames: [NodeID: String], _ connection: borrowing Connection) throws(SQLiteError) {
         let statement = try connection.prepare("INSERT OR REPLACE INTO nodes (node_id, name) VALUES (?1, ?2)")
-        for (node, name) in nodeNames {
-            try statement.bind(Int64(node.rawValue), at: 1)
-            try statement.bind(name, at: 2)
-            try statement.run()
-        }
+        for (node, name) in nodeNames { try statement.run(with: Int64(node.rawValue), name) }
     }
 
     /// Nil if the ledger is new. Throws before anything is written, so that a refused ledger stays as it was found.
@@ -160,14 +156,11 @@ struct LedgerFile: ~Copyable {
         }
     }
 
-    /// Changes the acceptor's row in a synced transaction. `alongside` writes in the same transaction.
-    mutating func change(
-        alongside: (borrowing Connection) throws(SQLiteError) -> Void = { _ in }, _ change: (inout Acceptor) -> Void
-    ) throws(SQLiteError) {
+    /// Changes the acceptor's row in a synced transaction.
+    mutating func change(_ change: (inout Acceptor) -> Void) throws(SQLiteError) {
         let transaction = try connection.begin()
         var next = acceptor
         change(&next)
-        try alongside(connection)
         try finish(transaction, next)
     }
 

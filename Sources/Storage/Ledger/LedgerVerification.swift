@@ -78,15 +78,8 @@ package enum LedgerVerification {
     }
 
     private static func integrityFindings(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [Finding] {
-        try stored(path) { () throws(SQLiteError) in
-            let rows = try connection.prepare("PRAGMA integrity_check(20)")
-            var findings: [Finding] = []
-            while try rows.step() {
-                let line = rows.text(0)
-                if line != "ok" { findings.append(Finding(.damaged, path, line.split(separator: "\n").joined(separator: "; "))) }
-            }
-            return findings
-        }
+        let lines = try stored(path) { () throws(SQLiteError) in try connection.rows("PRAGMA integrity_check(20)") { $0.text(0) } }
+        return lines.filter { $0 != "ok" }.map { Finding(.damaged, path, $0.split(separator: "\n").joined(separator: "; ")) }
     }
 
     /// Checks every row of the log in one pass: whether it matches its checksum, and whether a chosen row is missing.

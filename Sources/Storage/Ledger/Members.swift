@@ -7,8 +7,7 @@ enum Members {
         try connection.execute("DELETE FROM genesis")
         let statement = try connection.prepare("INSERT INTO genesis (node_id, incarnation, is_voter) VALUES (?1, ?2, ?3)")
         for member in genesis {
-            try member.bind(to: statement, from: 1)
-            try statement.run()
+            try statement.run(with: Int64(member.node.rawValue), member.incarnation.description, Int64(member.isVoter ? 1 : 0))
         }
     }
 
@@ -18,10 +17,9 @@ enum Members {
             INSERT OR REPLACE INTO configurations (slot, number, node_id, incarnation, is_voter) VALUES (?1, ?2, ?3, ?4, ?5)
             """)
         for member in chosen.configuration.members {
-            try statement.bind(chosen.slot.rawValue, at: 1)
-            try statement.bind(chosen.configuration.number, at: 2)
-            try member.bind(to: statement, from: 3)
-            try statement.run()
+            try statement.run(
+                with: chosen.slot.rawValue, chosen.configuration.number, Int64(member.node.rawValue), member.incarnation.description,
+                Int64(member.isVoter ? 1 : 0))
         }
     }
 
@@ -51,13 +49,9 @@ enum Members {
     }
 
     private static func genesisRows(_ connection: borrowing Connection) throws(SQLiteError) -> [Configuration.Member]? {
-        let statement = try connection.prepare("SELECT node_id, incarnation, is_voter FROM genesis ORDER BY node_id")
-        var members: [Configuration.Member] = []
-        while try statement.step() {
-            guard let member = Configuration.Member(statement, from: 0) else { return nil }
-            members.append(member)
+        try connection.checkedRows("SELECT node_id, incarnation, is_voter FROM genesis ORDER BY node_id") {
+            Configuration.Member($0, from: 0)
         }
-        return members
     }
 
     private static func configurationRows(_ connection: borrowing Connection) throws(SQLiteError) -> [ChosenConfiguration]? {
@@ -88,10 +82,4 @@ extension Configuration.Member {
             node: NodeID(rawValue: node), incarnation: Incarnation(rawValue: incarnation), isVoter: row.integer(column + 2) != 0)
     }
 
-    /// Binds the member to three parameters, from `index` on.
-    fileprivate func bind(to statement: borrowing Statement, from index: Int32) throws(SQLiteError) {
-        try statement.bind(Int64(node.rawValue), at: index)
-        try statement.bind(incarnation.description, at: index + 1)
-        try statement.bind(isVoter ? Int64(1) : 0, at: index + 2)
-    }
 }

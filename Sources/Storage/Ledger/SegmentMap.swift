@@ -146,9 +146,9 @@ struct SegmentMap: Hashable, Sendable {
     private static func row(_ connection: borrowing Connection) throws(SQLiteError) -> (map: SegmentMap?, checksum: UInt64)? {
         let row = try connection.prepare("SELECT segment_slots, checksum FROM log_places")
         guard try row.step() else { return nil }
-        let rows = try connection.prepare("SELECT number, position FROM log_segments ORDER BY number")
-        var segments: [Segment] = []
-        while try rows.step() { segments.append(Segment(number: rows.integer(0), position: rows.integer(1))) }
+        let segments = try connection.rows("SELECT number, position FROM log_segments ORDER BY number") {
+            Segment(number: $0.integer(0), position: $0.integer(1))
+        }
         return (SegmentMap(slots: row.integer(0), segments: segments), row.unsigned(1))
     }
 
@@ -169,9 +169,7 @@ struct SegmentMap: Hashable, Sendable {
             try connection.execute("INSERT INTO log_segments (number, position) VALUES (\(segment.number), \(segment.position))")
         }
         let row = try connection.prepare("INSERT OR REPLACE INTO log_places (id, segment_slots, checksum) VALUES (1, ?1, ?2)")
-        try row.bind(slots, at: 1)
-        try row.bind(checksum, at: 2)
-        try row.run()
+        try row.run(with: slots, checksum)
     }
 
     /// Completes a ledger whose rows a migration has just given their places. A map that can't be right gets no checksum, and is refused when the

@@ -11,10 +11,7 @@ enum StoredStarts {
     /// Call it inside the transaction that counts the boot.
     static func add(_ boot: Boot, _ connection: borrowing Connection) throws(SQLiteError) {
         let insert = try connection.prepare("INSERT OR REPLACE INTO starts (boot, number, checksum) VALUES (?1, ?2, ?3)")
-        try insert.bind(boot.count, at: 1)
-        try insert.bind(Int64(boot.number), at: 2)
-        try insert.bind(checksum(boot), at: 3)
-        try insert.run()
+        try insert.run(with: boot.count, Int64(boot.number), checksum(boot))
         guard boot.count > keptMax else { return }
         try connection.execute("DELETE FROM starts WHERE boot <= \(boot.count - keptMax)")
     }
@@ -22,15 +19,11 @@ enum StoredStarts {
     /// Ascending.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [Boot] {
         let starts = try stored(path) { () throws(SQLiteError) -> [Boot]? in
-            let statement = try connection.prepare("SELECT boot, number, checksum FROM starts ORDER BY boot")
-            var starts: [Boot] = []
-            while try statement.step() {
-                guard let count = statement.count(0), let number = UInt32(exactly: statement.integer(1)) else { return nil }
+            try connection.checkedRows("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
+                guard let count = row.count(0), let number = UInt32(exactly: row.integer(1)) else { return nil }
                 let boot = Boot(count: count, number: number)
-                guard checksum(boot) == statement.unsigned(2) else { return nil }
-                starts.append(boot)
+                return checksum(boot) == row.unsigned(2) ? boot : nil
             }
-            return starts
         }
         guard let starts else {
             throw StorageError(.damaged, "\(path): its starts are not what this program wrote; \(StorageError.mustNotVote(path))")
@@ -55,26 +48,17 @@ enum StoredPeers {
             INSERT OR REPLACE INTO peer_starts (node_id, incarnation, boot, number, promised_round, checksum)
             VALUES (?1, ?2, ?3, ?4, ?5, ?6)
             """)
-        try statement.bind(Int64(memory.replica.node.rawValue), at: 1)
-        try statement.bind(memory.replica.incarnation.description, at: 2)
-        try statement.bind(memory.replica.boot.count, at: 3)
-        try statement.bind(Int64(memory.replica.boot.number), at: 4)
-        try statement.bind(memory.promised.round, at: 5)
-        try statement.bind(checksum(memory), at: 6)
-        try statement.run()
+        let replica = memory.replica
+        try statement.run(
+            with: Int64(replica.node.rawValue), replica.incarnation.description, replica.boot.count, Int64(replica.boot.number),
+            memory.promised.round, checksum(memory))
     }
 
     /// Ascending by node.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [PeerMemory] {
         let memories = try stored(path) { () throws(SQLiteError) -> [PeerMemory]? in
-            let statement = try connection.prepare(
-                "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id")
-            var memories: [PeerMemory] = []
-            while try statement.step() {
-                guard let memory = memory(statement), checksum(memory) == statement.unsigned(5) else { return nil }
-                memories.append(memory)
-            }
-            return memories
+            try connection.checkedRows(
+                "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id", memory)
         }
         guard let memories else {
             throw StorageError(
@@ -89,7 +73,8 @@ enum StoredPeers {
         else { return nil }
         let replica = ReplicaIdentity(
             node: NodeID(rawValue: node), incarnation: Incarnation(rawValue: incarnation), boot: Boot(count: boot, number: number))
-        return PeerMemory(replica: replica, promised: round == 0 ? .zero : Ballot(round: round, node: replica.node))
+        let memory = PeerMemory(replica: replica, promised: round == 0 ? .zero : Ballot(round: round, node: replica.node))
+        return checksum(memory) == row.unsigned(5) ? memory : nil
     }
 
     private static func checksum(_ memory: PeerMemory) -> UInt64 {

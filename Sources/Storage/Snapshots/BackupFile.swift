@@ -10,9 +10,7 @@ package struct BackupFile: Hashable, Sendable {
     package let outerKeys: [[UInt8]]
 
     package init(path: String) throws(StorageError) {
-        let connection = try stored(path) { () throws(SQLiteError) in
-            try Connection(path: path, access: .immutable, busyTimeout: 0, vfs: nil)
-        }
+        let connection = try Database.connect(path, .immutable, vfs: nil)
         guard try Schema.check(connection, path, .table) > 0, let state = try TableState.read(connection, path) else {
             throw StorageError(.damaged, "\(path) is empty")
         }

@@ -11,9 +11,7 @@ struct SnapshotContents: Sendable {
 
     /// Throws `damaged`, `foreign` or `newerVersion` if the file can't be used. No connection may have it open.
     init(path: String, vfs: String?) throws(StorageError) {
-        let connection = try stored(path) { () throws(SQLiteError) in
-            try Connection(path: path, access: .immutable, busyTimeout: 0, vfs: vfs)
-        }
+        let connection = try Database.connect(path, .immutable, vfs: vfs)
         guard try Schema.check(connection, path, .table) > 0 else { throw StorageError(.damaged, "\(path) is empty") }
         if let problem = try TableCheck.problems(of: connection, path).first { throw StorageError(.damaged, "\(path): \(problem)") }
         guard let state = try TableState.read(connection, path) else { throw StorageError(.damaged, "\(path) has no state row") }

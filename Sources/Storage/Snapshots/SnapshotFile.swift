@@ -62,10 +62,7 @@ enum SnapshotFile {
     }
 
     private static func upgrade(_ path: String, _ vfs: String?) throws(StorageError) {
-        let connection = try stored(path) { () throws(SQLiteError) in
-            try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs)
-        }
-        try Schema.upgrade(connection, path, .table)
+        try Schema.upgrade(Database.connect(path, .readWrite, vfs: vfs), path, .table)
     }
 
     private static func changing<Result>(
