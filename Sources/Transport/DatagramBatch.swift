@@ -26,21 +26,17 @@ struct DatagramBatch {
 
     /// Returns false, and appends nothing, if the message does not fit into a datagram.
     mutating func append(_ envelope: Envelope, shard: ShardID) -> Bool {
-        guard envelope.message.entryByteCount < byteCountMax else { return false }
-        let frame = open()
-        let start = current.writerIndex
-        current.writeSection(envelope, shard: shard, version: frame.version)
-        return settle(sectionAt: start)
+        envelope.message.entryByteCount < byteCountMax && append { $0.writeSection(envelope, shard: shard, version: $1) }
     }
 
-    mutating func append(_ message: LinkMessage) -> Bool { append { $0.writeSection(message) } }
+    mutating func append(_ message: LinkMessage) -> Bool { append { bytes, _ in bytes.writeSection(message) } }
 
-    mutating func append(_ message: NodeMessage) -> Bool { append { $0.writeSection(message) } }
+    mutating func append(_ message: NodeMessage) -> Bool { append { bytes, _ in bytes.writeSection(message) } }
 
-    private mutating func append(section write: (inout ByteBuffer) -> Void) -> Bool {
-        _ = open()
+    private mutating func append(section write: (inout ByteBuffer, _ version: UInt8) -> Void) -> Bool {
+        let frame = open()
         let start = current.writerIndex
-        write(&current)
+        write(&current, frame.version)
         return settle(sectionAt: start)
     }
 

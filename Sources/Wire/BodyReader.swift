@@ -56,6 +56,17 @@ struct BodyReader {
         return count
     }
 
+    /// A count, and then as many items. `read` also gets the item before, to check their order.
+    mutating func list<Item>(itemSize: Int, _ read: (inout BodyReader, _ previous: Item?) throws(WireError) -> Item) throws(WireError)
+        -> [Item]
+    {
+        let count = try count(itemSize: itemSize)
+        var items: [Item] = []
+        items.reserveCapacity(count)
+        for _ in 0..<count { items.append(try read(&self, items.last)) }
+        return items
+    }
+
     /// A length, and then as many bytes.
     mutating func byteString() throws(WireError) -> [UInt8] {
         let length = Int(try integer(as: UInt32.self))

@@ -36,11 +36,9 @@ extension [Entry] {
     }
 
     static func readWithBallots(from reader: inout BodyReader) throws(WireError) -> [Entry] {
-        let count = try reader.count(itemSize: Ballot.byteCount + Entry.byteCountMin)
-        var entries: [Entry] = []
-        entries.reserveCapacity(count)
-        for _ in 0..<count { entries.append(try Entry(ballot: try Ballot(from: &reader), from: &reader)) }
-        return entries
+        try reader.list(itemSize: Ballot.byteCount + Entry.byteCountMin) { (reader, _) throws(WireError) in
+            try Entry(ballot: try Ballot(from: &reader), from: &reader)
+        }
     }
 
     /// Writes entries that were all accepted at one ballot, which the message names.
@@ -50,11 +48,7 @@ extension [Entry] {
     }
 
     static func read(acceptedAt ballot: Ballot, from reader: inout BodyReader) throws(WireError) -> [Entry] {
-        let count = try reader.count(itemSize: Entry.byteCountMin)
-        var entries: [Entry] = []
-        entries.reserveCapacity(count)
-        for _ in 0..<count { entries.append(try Entry(ballot: ballot, from: &reader)) }
-        return entries
+        try reader.list(itemSize: Entry.byteCountMin) { (reader, _) throws(WireError) in try Entry(ballot: ballot, from: &reader) }
     }
 }
 
@@ -69,15 +63,11 @@ extension [SlottedEntry] {
     }
 
     static func readSlotted(from reader: inout BodyReader) throws(WireError) -> [SlottedEntry] {
-        let count = try reader.count(itemSize: 8 + Ballot.byteCount + Entry.byteCountMin)
-        var entries: [SlottedEntry] = []
-        entries.reserveCapacity(count)
-        for _ in 0..<count {
+        try reader.list(itemSize: 8 + Ballot.byteCount + Entry.byteCountMin) { (reader, previous: SlottedEntry?) throws(WireError) in
             let slot = try Slot(from: &reader)
-            if let last = entries.last, last.slot >= slot { throw .malformed("entries out of order") }
-            entries.append(SlottedEntry(slot: slot, entry: try Entry(ballot: try Ballot(from: &reader), from: &reader)))
+            if let previous, previous.slot >= slot { throw .malformed("entries out of order") }
+            return SlottedEntry(slot: slot, entry: try Entry(ballot: try Ballot(from: &reader), from: &reader))
         }
-        return entries
     }
 }
 
@@ -95,15 +85,10 @@ extension [Configuration.Member] {
     }
 
     static func readMembers(from reader: inout BodyReader) throws(WireError) -> [Configuration.Member] {
-        let count = try reader.count(itemSize: memberSize)
-        var members: [Configuration.Member] = []
-        members.reserveCapacity(count)
-        for _ in 0..<count {
+        try reader.list(itemSize: memberSize) { (reader, previous: Configuration.Member?) throws(WireError) in
             let node = try NodeID(from: &reader)
-            if let last = members.last, last.node >= node { throw .malformed("members out of order") }
-            let incarnation = Incarnation(rawValue: try reader.integer())
-            members.append(Configuration.Member(node: node, incarnation: incarnation, isVoter: try reader.flag()))
+            if let previous, previous.node >= node { throw .malformed("members out of order") }
+            return Configuration.Member(node: node, incarnation: Incarnation(rawValue: try reader.integer()), isVoter: try reader.flag())
         }
-        return members
     }
 }

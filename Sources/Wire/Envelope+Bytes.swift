@@ -23,18 +23,6 @@ enum ReplicaKind: UInt8 {
 
 /// The fields before every message between replicas: from incarnation u64, from boot u64, to incarnation u64, to boot u64, configuration
 /// u64. The frame names the two nodes.
-struct EnvelopePrefix {
-    let from: (incarnation: Incarnation, boot: Boot)
-    let to: (incarnation: Incarnation, boot: Boot)
-    let configuration: UInt64
-
-    init(from reader: inout BodyReader) throws(WireError) {
-        from = (Incarnation(rawValue: try reader.integer()), Boot(rawValue: try reader.integer()))
-        to = (Incarnation(rawValue: try reader.integer()), Boot(rawValue: try reader.integer()))
-        configuration = try reader.number()
-    }
-}
-
 extension Envelope {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         bytes.writeMultipleIntegers(
@@ -44,12 +32,11 @@ extension Envelope {
     }
 
     init(kind: ReplicaKind, from sender: NodeID, to receiver: NodeID, reader: inout BodyReader) throws(WireError) {
-        let prefix = try EnvelopePrefix(from: &reader)
-        self.init(
-            from: ReplicaIdentity(node: sender, incarnation: prefix.from.incarnation, boot: prefix.from.boot),
-            to: ReplicaIdentity(node: receiver, incarnation: prefix.to.incarnation, boot: prefix.to.boot),
-            configuration: prefix.configuration,
-            message: try Message(kind: kind, from: &reader))
+        let from = ReplicaIdentity(
+            node: sender, incarnation: Incarnation(rawValue: try reader.integer()), boot: Boot(rawValue: try reader.integer()))
+        let to = ReplicaIdentity(
+            node: receiver, incarnation: Incarnation(rawValue: try reader.integer()), boot: Boot(rawValue: try reader.integer()))
+        self.init(from: from, to: to, configuration: try reader.number(), message: try Message(kind: kind, from: &reader))
         if reader.version > WireVersion.first, kind.hasClock { clock = Stamp(rawValue: try reader.integer()) }
     }
 }

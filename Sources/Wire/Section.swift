@@ -17,42 +17,29 @@ package enum Section: Hashable, Sendable {
 extension ByteBuffer {
     /// - Parameter version: the version of the frame.
     package mutating func writeSection(_ envelope: Envelope, shard: ShardID, version: UInt8) {
-        let start = openSection(envelope.message.kind.rawValue, shard: shard)
-        envelope.write(to: &self, version: version)
-        closeSection(startingAt: start)
+        writeSection(envelope.message.kind.rawValue, shard: shard) { envelope.write(to: &$0, version: version) }
     }
 
     package mutating func writeSection(_ body: ServiceMessage, shard: ShardID, version: UInt8) {
-        let start = openSection(body.kind.rawValue, shard: shard)
-        body.write(to: &self, version: version)
-        closeSection(startingAt: start)
+        writeSection(body.kind.rawValue, shard: shard) { body.write(to: &$0, version: version) }
     }
 
     package mutating func writeSection(_ message: Broadcast) {
-        let start = openSection(message.kind.rawValue, shard: ShardID(rawValue: 0))
-        message.write(to: &self)
-        closeSection(startingAt: start)
+        writeSection(message.kind.rawValue) { message.write(to: &$0) }
     }
 
     package mutating func writeSection(_ message: NodeMessage) {
-        let start = openSection(message.kind.rawValue, shard: ShardID(rawValue: 0))
-        message.write(to: &self)
-        closeSection(startingAt: start)
+        writeSection(message.kind.rawValue) { message.write(to: &$0) }
     }
 
     package mutating func writeSection(_ message: LinkMessage) {
-        let start = openSection(message.kind.rawValue, shard: ShardID(rawValue: 0))
-        message.write(to: &self)
-        closeSection(startingAt: start)
+        writeSection(message.kind.rawValue) { message.write(to: &$0) }
     }
 
-    private mutating func openSection(_ kind: UInt8, shard: ShardID) -> Int {
+    private mutating func writeSection(_ kind: UInt8, shard: ShardID = ShardID(rawValue: 0), body: (inout ByteBuffer) -> Void) {
         let start = writerIndex
         writeMultipleIntegers(kind, shard.rawValue, 0 as UInt32, endianness: .little)
-        return start
-    }
-
-    private mutating func closeSection(startingAt start: Int) {
+        body(&self)
         let length = writerIndex - start - Section.headerByteCount
         setInteger(UInt32(length), at: start + 5, endianness: .little)
     }

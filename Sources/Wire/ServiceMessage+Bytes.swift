@@ -117,12 +117,13 @@ extension ServiceMessage {
                 command: try reader.byteString())
         case .outcome:
             self = .outcome(
-                session: SessionID(rawValue: try reader.integer()), sequence: try reader.integer(), try Outcome(restOf: &reader))
+                session: SessionID(rawValue: try reader.integer()), sequence: try reader.integer(),
+                try reader.rest("outcome", Outcome.init(bytes:)))
         case .refused:
             self = .refused(
                 session: SessionID(rawValue: try reader.integer()), sequence: try reader.integer(), try Refusal(from: &reader))
-        case .query: self = .query(token: try reader.integer(), try Query(restOf: &reader))
-        case .answer: self = .answer(token: try reader.integer(), try Outcome(restOf: &reader))
+        case .query: self = .query(token: try reader.integer(), try reader.rest("query", Query.init(bytes:)))
+        case .answer: self = .answer(token: try reader.integer(), try reader.rest("outcome", Outcome.init(bytes:)))
         case .queryRefused: self = .queryRefused(token: try reader.integer(), try Refusal(from: &reader))
         case .snapshotWanted, .logStartWanted:
             let (atLeast, slot, offset) = (try reader.number(), try reader.number(), try reader.number())
@@ -150,8 +151,7 @@ extension ServiceMessage {
         case .changesWanted: self = .changesWanted
         case .changes:
             let number: UInt64 = try reader.integer()
-            let rest = reader.rest()
-            self = .changes(number: number, try rest.isEmpty ? nil : KeyChanges(rest))
+            self = .changes(number: number, try reader.remaining == 0 ? nil : reader.rest("changes", KeyChanges.init(bytes:)))
         }
     }
 }
@@ -179,20 +179,9 @@ extension Refusal: WireCoded {
     }
 }
 
-extension Outcome {
-    fileprivate init(restOf reader: inout BodyReader) throws(WireError) {
-        do { try self.init(bytes: reader.rest()) } catch { throw .malformed("outcome: \(error)") }
-    }
-}
-
-extension KeyChanges {
-    fileprivate init(_ bytes: [UInt8]) throws(WireError) {
-        do { try self.init(bytes: bytes) } catch { throw .malformed("changes: \(error)") }
-    }
-}
-
-extension Query {
-    fileprivate init(restOf reader: inout BodyReader) throws(WireError) {
-        do { try self.init(bytes: reader.rest()) } catch { throw .malformed("query: \(error)") }
+extension BodyReader {
+    /// Decodes the remaining bytes, which have a byte form of their own.
+    fileprivate mutating func rest<Value>(_ name: String, _ decode: ([UInt8]) throws -> Value) throws(WireError) -> Value {
+        do { return try decode(rest()) } catch { throw .malformed("\(name): \(error)") }
     }
 }
