@@ -10,7 +10,6 @@ enum Event: Hashable, Sendable {
     case command
     /// The disk syncs the oldest pending writes. The value is their count.
     case sync(Int)
-    case apply
     /// The replica crashes and starts again. The oldest `kept` pending writes survive. If `keepsTable` is false, the table falls back
     /// to the ledger's chosen index.
     case restart(kept: Int, keepsTable: Bool)

@@ -24,7 +24,6 @@ extension Exploration {
                 try change(&world) { state, vocabulary in
                     state.sent.removeAll { vocabulary.messages[Int($0)].envelope?.message.isOfPreVote ?? false }
                 }
-            case .timePasses: world = world.at(time: world.time + 1)
             case .budgetsRefill: try change(&world) { state, _ in state.refill() }
             }
         }
@@ -87,7 +86,6 @@ extension Scenario {
     /// What a replica does next without a message. Nil where nothing is left to do.
     fileprivate func chores(of state: ReplicaState) -> Event? {
         if !state.pending.isEmpty { return .sync(state.pending.count) }
-        if state.handed > state.table { return .apply }
         return state.ledgerReads.isEmpty ? nil : .ledgerRead
     }
 }

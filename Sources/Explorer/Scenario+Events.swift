@@ -8,7 +8,6 @@ extension Scenario {
             let fewest = disks[node] == .slowInParts ? 1 : state.pending.count
             events += (fewest...state.pending.count).map { Event.sync($0) }
         }
-        if state.handed > state.table { events.append(.apply) }
         if !state.ledgerReads.isEmpty { events.append(.ledgerRead) }
         if let read = state.read, read.seen != nil, !read.isConfirming { events.append(.tableAnswers) }
         if state.group.leads != nil {

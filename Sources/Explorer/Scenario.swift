@@ -32,8 +32,6 @@ package struct Scenario: Sendable {
     var witnesses: [Int] = []
     /// The members to which each leader is asked to change, once.
     var nextMembers: [Int]?
-    /// Whether applying to the table is an event of its own. Otherwise it happens at once.
-    var appliesApart = false
     /// The moments at which events may happen, on every replica's clock. With a single moment, time stands still, and an event that waits
     /// for time to pass may happen whenever.
     var times = 1...1
@@ -66,7 +64,6 @@ package struct Scenario: Sendable {
         case losePreVotes
         /// Of the messages sent so far, only those that ask for promises or keep the lease may still arrive.
         case loseProposals
-        case timePasses
         /// What has happened so far does not count against the limits.
         case budgetsRefill
     }

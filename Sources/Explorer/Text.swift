@@ -8,7 +8,6 @@ extension Event {
         case .nodeHeartbeat: return "renews the leases of its quiescent groups"
         case .command: return "takes a command"
         case .sync: return "syncs"
-        case .apply: return "applies"
         case .restart(let kept, let keepsTable):
             return "crashes and starts again (\(kept) writes were on disk\(keepsTable ? "" : ", the table was not"))"
         case .ledgerRead: return "has read its ledger for a peer"

@@ -34,7 +34,6 @@ struct Turn {
             // Clocks differ. A node with a higher number has newer stamps.
             try step(.proposed([[UInt8(node), state.commands]], stamp: Stamp(rawValue: UInt64(node))))
         case .sync(let count): try sync(count)
-        case .apply: try step(.applied(upTo: state.handed))
         case .restart(let kept, let keepsTable): try restart(kept, keepsTable)
         case .ledgerRead:
             let request = state.ledgerReads.removeFirst()
@@ -99,7 +98,7 @@ struct Turn {
         for request in output.reads where !state.ledgerReads.contains(request) { state.ledgerReads.append(request) }
         applied += output.apply
         if let last = output.apply.last { state.handed = last.slot }
-        if !scenario.appliesApart, state.handed > state.table { try step(.applied(upTo: state.handed)) }
+        if state.handed > state.table { try step(.applied(upTo: state.handed)) }
         settleRead()
         if scenario.disks[node] == .immediate, !state.pending.isEmpty { try sync(state.pending.count) }
     }

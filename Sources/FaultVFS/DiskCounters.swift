@@ -11,47 +11,26 @@ package enum FileKind: Hashable, Sendable {
 /// Counts the operations on a disk since it was made, including those that failed.
 package struct DiskCounters: Hashable, Sendable {
     package struct File: Hashable, Sendable {
-        package var reads = 0
         package var writes = 0
         package var bytesWritten = 0
         package var syncs = 0
+
+        fileprivate mutating func count(_ operation: Operation) {
+            if operation.action == .sync { syncs += 1 }
+            guard operation.action == .write else { return }
+            writes += 1
+            bytesWritten += operation.byteCount
+        }
     }
 
     package var database = File()
     package var writeAheadLog = File()
-    package var journal = File()
-    package var other = File()
-
-    package subscript(kind: FileKind) -> File {
-        get {
-            switch kind {
-            case .database: database
-            case .writeAheadLog: writeAheadLog
-            case .journal: journal
-            case .other: other
-            }
-        }
-        set {
-            switch kind {
-            case .database: database = newValue
-            case .writeAheadLog: writeAheadLog = newValue
-            case .journal: journal = newValue
-            case .other: other = newValue
-            }
-        }
-    }
-
-    package var syncs: Int { database.syncs + writeAheadLog.syncs + journal.syncs + other.syncs }
+    /// Of all files and directories.
+    package var syncs = 0
 
     mutating func count(_ operation: Operation) {
-        switch operation.action {
-        case .read: self[operation.file].reads += 1
-        case .write:
-            self[operation.file].writes += 1
-            self[operation.file].bytesWritten += operation.byteCount
-        case .sync: self[operation.file].syncs += 1
-        case .syncDirectory: other.syncs += 1
-        case .open, .truncate, .delete, .makeDirectory: break
-        }
+        if operation.action == .sync || operation.action == .syncDirectory { syncs += 1 }
+        if operation.file == .database { database.count(operation) }
+        if operation.file == .writeAheadLog { writeAheadLog.count(operation) }
     }
 }

@@ -26,7 +26,7 @@ extension DiskProcess {
         try sync(try file(path), .other, path)
     }
 
-    private func file(_ path: String) throws(DiskError) -> FileID {
+    func file(_ path: String) throws(DiskError) -> FileID {
         try inspect { (state) throws(DiskError) in
             guard let file = state.names.names[path] else { throw .missing }
             return file

@@ -1,21 +1,9 @@
 extension DiskProcess {
     /// Identifies a file. Another file that gets the same name later has another number. Nil if there is no such file.
-    package func fileNumber(of path: String) -> UInt64? {
-        do throws(DiskError) {
-            return try inspect { (state) in state.names.names[path].map { UInt64($0) } }
-        } catch {
-            return nil
-        }
-    }
+    package func fileNumber(of path: String) -> UInt64? { (try? file(path)).map { UInt64($0) } }
 
     /// Nil if the disk has no limit.
-    package var freeBytes: Int? {
-        do throws(DiskError) {
-            return try inspect { (state) in state.capacity.map { max(0, $0 - state.usedBytes) } }
-        } catch {
-            return nil
-        }
-    }
+    package var freeBytes: Int? { try? inspect { (state) in state.capacity.map { max(0, $0 - state.usedBytes) } } }
 
     /// Makes a file of this many bytes, or extends a shorter one.
     package func fill(_ path: String, byteCount: Int) throws(DiskError) {

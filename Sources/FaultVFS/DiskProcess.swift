@@ -34,11 +34,8 @@ package struct DiskProcess: Sendable {
     }
 
     /// Writes a whole file over itself, in pieces.
-    package func renew(_ path: String, pieceBytes: Int = 1 << 16, _ piece: ([UInt8]) -> Void) throws(DiskError) {
-        let file = try inspect { (state) throws(DiskError) in
-            guard let file = state.names.names[path] else { throw .missing }
-            return file
-        }
+    package func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(DiskError) {
+        let (file, pieceBytes) = (try file(path), 1 << 16)
         var offset = 0
         while true {
             let start = offset
@@ -57,7 +54,7 @@ package struct DiskProcess: Sendable {
     func sync(_ file: FileID, _ kind: FileKind, _ path: String) throws(DiskError) {
         try perform(
             .sync, kind, path,
-            spoiled: { (_, state) throws(DiskError) in
+            spoiled: { (state) throws(DiskError) in
                 state.loseSync(file)
                 // What this closure has done to the state stays, even though it throws.
                 throw .inputOutput
@@ -83,7 +80,7 @@ package struct DiskProcess: Sendable {
     /// Counts the operation, asks the watcher what goes wrong with it, and does it.
     func perform<Result: Sendable>(
         _ action: Operation.Action, _ file: FileKind, _ path: String, byteCount: Int = 0,
-        spoiled: ((Fault, inout DiskState) throws(DiskError) -> Result)? = nil, _ body: (inout DiskState) throws(DiskError) -> Result
+        spoiled: ((inout DiskState) throws(DiskError) -> Result)? = nil, _ body: (inout DiskState) throws(DiskError) -> Result
     ) throws(DiskError) -> Result {
         let (operation, watch) = try inspect { (state) in
             state.operationCount += 1
@@ -95,11 +92,8 @@ package struct DiskProcess: Sendable {
         return try inspect { (state) throws(DiskError) in
             switch fault {
             case nil: return try body(&state)
-            case .shortRead:
-                if let spoiled, action == .read { return try spoiled(.shortRead, &state) }
-                return try body(&state)
             case .failedSync:
-                if let spoiled, action == .sync { return try spoiled(.failedSync, &state) }
+                if let spoiled, action == .sync { return try spoiled(&state) }
                 throw .inputOutput
             case .error: throw .inputOutput
             case .full: throw action == .write ? .full : .inputOutput

@@ -13,11 +13,8 @@ struct FaultFile {
     }
 
     static func close(_ file: UnsafeMutablePointer<sqlite3_file>) {
-        pointer(file).withMemoryRebound(to: FaultFile.self, capacity: 1) { open in
-            guard let handle = open.pointee.handle else { return }
-            open.pointee.handle = nil
-            Unmanaged<OpenFile>.fromOpaque(handle).takeRetainedValue().close()
-        }
+        let open = UnsafeMutableRawPointer(file).assumingMemoryBound(to: FaultFile.self)
+        if let handle = open.pointee.handle.take() { Unmanaged<OpenFile>.fromOpaque(handle).takeRetainedValue().close() }
     }
 
     static func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> OpenFile? {
@@ -27,9 +24,6 @@ struct FaultFile {
         return Unmanaged<OpenFile>.fromOpaque(handle).takeUnretainedValue()
     }
 
-    private static func pointer(_ file: UnsafeMutablePointer<sqlite3_file>) -> UnsafeMutablePointer<FaultFile> {
-        UnsafeMutableRawPointer(file).assumingMemoryBound(to: FaultFile.self)
-    }
 }
 
 /// Runs `body` on the file's handle. What it throws becomes SQLite's code for `operation`.

@@ -27,12 +27,9 @@ final class OpenFile {
 
     /// Returns false if the file ends before the buffer is full. The rest of the buffer is zeros then, as SQLite requires.
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(DiskError) -> Bool {
-        let count = try process.perform(
-            .read, kind, path, byteCount: buffer.count,
-            spoiled: { (_, state) in
-                let half = UnsafeMutableRawBufferPointer(rebasing: buffer[..<(buffer.count / 2)])
-                return state.file(self.file)?.read(into: half, at: offset) ?? 0
-            }, { (state) in state.file(file)?.read(into: buffer, at: offset) ?? 0 })
+        let count = try process.perform(.read, kind, path, byteCount: buffer.count) { (state) in
+            state.file(file)?.read(into: buffer, at: offset) ?? 0
+        }
         UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).initializeMemory(as: UInt8.self, repeating: 0)
         return count == buffer.count
     }

@@ -26,8 +26,6 @@ package enum Fault: Hashable, Sendable {
     case error
     /// The call fails for lack of room, whatever the capacity. Calls that take no room fail as with `error`.
     case full
-    /// A read returns the first half of what is there, and says that the file ends. Other calls are not affected.
-    case shortRead
     /// A sync fails, *and what it should have written counts as written from then on*, as in Linux. Later syncs succeed, and readers see the data. A
     /// loss of power takes it away, except for what had happened to reach the platter. Other calls fail as with `error`.
     case failedSync

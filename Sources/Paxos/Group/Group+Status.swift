@@ -60,7 +60,7 @@ extension Group {
     package var load: GroupLoad {
         GroupLoad(
             unapplied: unappliedCount, open: chosenUpTo.distance(to: lastSlot), retained: max(0, log.start.distance(to: appliedUpTo.next)),
-            logEntries: log.count, logBytes: log.byteCount, unchosen: leadership.map { chosenUpTo.distance(to: $0.last) } ?? 0,
+            logBytes: log.byteCount, unchosen: leadership.map { chosenUpTo.distance(to: $0.last) } ?? 0,
             earlyRuns: acceptor.early.count, earlyBytes: acceptor.earlyBytes,
             flightBytes: leadership?.followers.map(\.window.flightBytes).max() ?? 0, pendingClaims: durability.pendingCount)
     }

@@ -6,7 +6,6 @@ package struct GroupLoad: Hashable, Sendable {
     package let open: Int
     /// Applied entries that are still in memory.
     package let retained: Int
-    package let logEntries: Int
     package let logBytes: Int
     /// Slots that this leader has proposed and that are not known to be chosen.
     package let unchosen: Int
@@ -20,7 +19,7 @@ package struct GroupLoad: Hashable, Sendable {
 
     /// Of a group that has no replica here.
     package static let none = GroupLoad(
-        unapplied: 0, open: 0, retained: 0, logEntries: 0, logBytes: 0, unchosen: 0, earlyRuns: 0, earlyBytes: 0, flightBytes: 0,
+        unapplied: 0, open: 0, retained: 0, logBytes: 0, unchosen: 0, earlyRuns: 0, earlyBytes: 0, flightBytes: 0,
         pendingClaims: 0)
 }
 
