@@ -124,7 +124,7 @@ let package = Package(
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage",
                 "FaultVFS",
                 "Linearizability", "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node", "Operator", "Scripting",
-                nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
+                heap, nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
         library("Explorer", ["Paxos", "Rows", "Commands", "ShardState"]),

@@ -1,3 +1,4 @@
+import Node
 import FaultVFS
 import Operator
 import Paxos
@@ -78,8 +79,7 @@ struct ClusterRestore {
         let files = SimulatedFiles(process: vfs.process)
         let path = "/node/backup.sqlite"
         try files.write(backup, to: path, at: 0)
-        let owner = ReplicaOwner(
-            cluster: simulation.cluster.name, nodeName: node.description.name, node: node.id, shardName: shard.name, shard: shard.id)
+        let owner = ReplicaOwner(simulation.cluster, node.description, shard)
         let replica = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: shard.witnesses.contains(node.id))
         let medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: nil)
         let origin = try ReplicaRestore.restore(path, to: replica, medium: medium) { node.random.next() }

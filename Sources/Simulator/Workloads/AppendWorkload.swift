@@ -19,22 +19,15 @@ final class AppendWorkload: NodeWorkload {
         let reply: String
     }
 
-    private let space: Keyspace
-    private let kind: Kind
-    private let key: String
+    private var kind: Kind { Kind.allCases[variant % Kind.allCases.count] }
+    private var key: String { space.key("log") }
     /// Scripts read this counter too. Its writer makes them run again.
-    private let counter: String
+    private var counter: String { space.key("counter") }
     private var appends: [String: Append] = [:]
     private var acknowledged: [String] = []
     private var longest: [Element] = []
 
-    init(_ space: Keyspace, variant: Int) {
-        self.space = space
-        kind = Kind.allCases[variant % Kind.allCases.count]
-        (key, counter) = (space.key("log"), space.key("counter"))
-    }
-
-    func start() {
+    override func start() {
         space.repeating(count: 2) { [self] program, connection in try append(program, connection) }
         space.repeating { [self] program, connection in
             switch program.random.below(8) {
@@ -115,7 +108,7 @@ final class AppendWorkload: NodeWorkload {
         }
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         let response = try space.connection(program, at: node).insist(Request(readCommand))
         try check(response.value, contains: acknowledged + longest.map(\.tag), program)
         var seen: Set<String> = []

@@ -5,14 +5,8 @@ import Gateway
 final class BankWorkload: NodeWorkload {
     private enum Kind: CaseIterable { case hash, sortedSet, strings }
 
-    private let space: Keyspace
-    private let kind: Kind
+    private var kind: Kind { Kind.allCases[variant % Kind.allCases.count] }
     private let accounts = ["x", "y", "z"]
-
-    init(_ space: Keyspace, variant: Int) {
-        self.space = space
-        kind = Kind.allCases[variant % Kind.allCases.count]
-    }
 
     private func key(_ account: String) -> String { space.key(kind == .strings ? account : "accounts") }
     private var keys: [String] { kind == .strings ? accounts.map(key) : [key("")] }
@@ -37,7 +31,7 @@ final class BankWorkload: NodeWorkload {
         }
     }
 
-    func start() {
+    override func start() {
         // The second transfer restores the value, so only its history shows that it has changed.
         space.repeating { [self] program, connection in
             let (pair, amount) = (accounts.shuffled(using: &program.random), 1 + program.random.below(9))
@@ -97,7 +91,7 @@ final class BankWorkload: NodeWorkload {
         try program.expect(balances.reduce(0, +) == 0, "atomicity: the accounts of \(keys[0]) hold \(balances), and their sum is not 0")
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         try check(space.connection(program, at: node).insist(Request(.transaction, keys: keys, accounts.map(read))), program)
     }
 }

@@ -3,21 +3,13 @@ import Replica
 
 /// A list is capped or replaced as fast as its shard allows, while a split copies it. The split has to end, and the list to stay whole.
 final class FeedWorkload: NodeWorkload {
-    private let space: Keyspace
-    private let key: String
-    private let isReplaced: Bool
+    private var key: String { space.key("feed") }
+    private var isReplaced: Bool { variant.isMultiple(of: 2) }
     /// For a capped list, more than a split copies over a long distance while it holds writes back.
-    private let batchCount: Int
+    private var batchCount: Int { (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.movedElementsMax }
     private var isWritten: Bool = false
 
-    init(_ space: Keyspace, variant: Int) {
-        self.space = space
-        key = space.key("feed")
-        isReplaced = variant.isMultiple(of: 2)
-        batchCount = (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.movedElementsMax
-    }
-
-    func start() {
+    override func start() {
         guard space.run.simulation.limits.shard.movedElementsMax <= 16 else { return }
         // With such small steps, the first pass, the holds and the last copy take a few hundred round trips for each split.
         space.run.furtherSplitTime = .milliseconds(40_000)
@@ -35,7 +27,7 @@ final class FeedWorkload: NodeWorkload {
 
     private var isMoving: Bool { space.run.movingFamilies.contains(space.family) }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard isWritten else { return }
         let tags = try space.connection(program, at: node).insist(Request(["LRANGE", key, "0", "-1"])).value.words
         let isWhole = (batchCount...batchCount + 1).contains(tags.count) && Set(tags.suffix(batchCount)).count == 1

@@ -3,14 +3,14 @@ import Sharding
 /// A client writes keys of every family into a database of its own, and empties it. The keys are gone then. The other workloads check that
 /// their databases keep theirs.
 final class FlushWorkload: NodeWorkload {
-    private let space: Keyspace
     private var flushed: [String] = []
 
-    init(_ space: Keyspace) {
-        self.space = Keyspace(run: space.run, family: space.family, database: WorkloadKind.flushedDatabase, name: space.name)
+    override init(_ space: Keyspace, variant: Int) {
+        super.init(
+            Keyspace(run: space.run, family: space.family, database: WorkloadKind.flushedDatabase, name: space.name), variant: variant)
     }
 
-    func start() {
+    override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
             let keys = (0..<space.run.plan.familyCount).map { space.key(space.run.newTag("k"), family: $0) }
             let written = zip(keys, try connection.send(keys.map { Request(["SET", $0, "1"]) })).filter(\.1.isDone).map(\.0)
@@ -38,7 +38,7 @@ final class FlushWorkload: NodeWorkload {
         try program.expect(response.value.number ?? 0 == 0, "flush: \(response.value.words) keys exist after FLUSHDB, of \(keys)")
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard !flushed.isEmpty else { return }
         try check(space.connection(program, at: node).insist(Request(["EXISTS"] + flushed.suffix(200))), "all", program)
     }

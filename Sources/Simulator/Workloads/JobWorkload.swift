@@ -5,9 +5,8 @@ import Paxos
 final class JobWorkload: NodeWorkload {
     private enum Kind: CaseIterable { case list, sortedSet, set, stream }
 
-    private let space: Keyspace
-    private let kind: Kind
-    private let key: String
+    private var kind: Kind { Kind.allCases[variant % Kind.allCases.count] }
+    private var key: String { space.key("queue") }
     /// Nil while the job's push is under way.
     private var pushes: [String: Response.Fate?] = [:]
     private var acknowledged: [String] = []
@@ -18,13 +17,7 @@ final class JobWorkload: NodeWorkload {
 
     private static let takenByScript = 3
 
-    init(_ space: Keyspace, variant: Int) {
-        self.space = space
-        kind = Kind.allCases[variant % Kind.allCases.count]
-        key = space.key("queue")
-    }
-
-    func start() {
+    override func start() {
         space.repeating { [self] program, connection in
             if kind == .stream, !isReady { try connection.insist(Request(.plain, keys: [key], [createGroup]).expecting("BUSYGROUP")) }
             isReady = true
@@ -119,7 +112,7 @@ final class JobWorkload: NodeWorkload {
         return !jobs.isEmpty
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard isReady else { return }
         let connection = space.connection(program, at: node)
         while try note(connection.insist(Request(.plain, keys: [key], [pop(count: 100)])), program) {}

@@ -1,18 +1,16 @@
 import Paxos
 import Sharding
 
-/// Clients renew the TTL of a key, or of fields, in time. What they renew lives on, and no node announces it as expired.
+/// Clients renew the TTL of a key, or of fields, in time. What they renew lives on, and no node announces it as expired. The check at
+/// the end of the run finds leases that do not expire.
 final class LeaseWorkload: NodeWorkload {
-    private let space: Keyspace
     /// Until when each key lives, if no clock has an error. A client gives a key up once that time has passed.
     private var livesUntil: [String: Instant] = [:]
 
     /// A new leader may have learnt the group's time late.
     private static let delay: TimeSpan = .milliseconds(200)
 
-    init(_ space: Keyspace) { self.space = space }
-
-    func start() {
+    override func start() {
         space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in try hold(program, connection) }
         guard !space.run.simulation.cluster.settings.keyspaceEvents.isEmpty else { return }
         for node in space.run.simulation.nodes { space.run.startClient("subscriber") { [self] in try listen($0, at: node) } }
@@ -57,6 +55,4 @@ final class LeaseWorkload: NodeWorkload {
         }
     }
 
-    /// The check at the end of the run finds leases that do not expire.
-    func audit(_ program: Program, at node: SimulatedNode) {}
 }

@@ -1,14 +1,11 @@
 /// A client replaces a function library again and again. Every shard then has the new version, also one whose keys are just arriving.
 final class LibraryWorkload: NodeWorkload {
-    private let space: Keyspace
     private var version = 0
     private var acknowledged: Int?
     /// Versions whose load has failed. Some shards may have them, or may still get them.
     private var partial: Set<Int> = []
 
-    init(_ space: Keyspace) { self.space = space }
-
-    func start() {
+    override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
             if acknowledged == nil || program.random.isTrue(perMille: 300) {
                 version += 1
@@ -37,7 +34,7 @@ final class LibraryWorkload: NodeWorkload {
             "libraries: version \(acknowledged ?? 0) was loaded, and family \(ClusterPlan.letter(family)) runs \(found)")
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard acknowledged != nil else { return }
         let connection = space.connection(program, at: node)
         for family in 0..<space.run.plan.familyCount { try check(connection.insist(call(family)), family, program) }

@@ -3,20 +3,18 @@ import Sharding
 
 /// A script takes a lock only if `KEYS`, `SCAN` or `DBSIZE` finds no holder. Scripts are atomic, so there is never more than one.
 final class ListingWorkload: NodeWorkload {
-    private let space: Keyspace
-    private let keys: [String]
+    private var keys: [String] { (0..<3).map { space.key("holder\($0)") } }
 
     private static let counts = [
         "#redis.call('KEYS', '*')", "redis.call('DBSIZE')", "#redis.call('SCAN', 0, 'COUNT', 4000)[2]",
     ]
 
     /// A script that lists keys runs only while the cluster has one shard. That one keeps the first family.
-    init(_ space: Keyspace) {
-        self.space = Keyspace(run: space.run, family: 0, database: WorkloadKind.listingDatabase, name: space.name)
-        keys = (0..<3).map { space.key("holder\($0)", family: 0) }
+    override init(_ space: Keyspace, variant: Int) {
+        super.init(Keyspace(run: space.run, family: 0, database: WorkloadKind.listingDatabase, name: space.name), variant: variant)
     }
 
-    func start() {
+    override func start() {
         for key in keys {
             space.repeating(needsNewestLevel: true) { [self] program, connection in
                 guard space.run.plan.maps[space.run.epoch].shards.count == 1 || program.random.isTrue(perMille: 100) else { return }
@@ -38,7 +36,7 @@ final class ListingWorkload: NodeWorkload {
             response.value.number ?? 0 <= 1, "atomicity: \(response.value.words) scripts have found no key, and written theirs")
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         try check(space.connection(program, at: node).insist(Request(["EXISTS"] + keys)), program)
     }
 }

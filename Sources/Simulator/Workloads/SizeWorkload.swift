@@ -4,19 +4,12 @@ import Sharding
 
 /// Sends keys, values, commands, transactions and libraries near their limits, which the run has scaled down. A request within a limit
 /// succeeds, and a request beyond it is refused whole. `ShardLife` checks that no accepted request becomes an entry that a message can't
-/// carry.
+/// carry. The other workloads find a shard that has stopped.
 final class SizeWorkload: NodeWorkload {
-    private let space: Keyspace
-    private let settings: ClusterSettings
-    private let commandBytesMax: Int
+    private var settings: ClusterSettings { space.run.simulation.cluster.settings }
+    private var commandBytesMax: Int { space.run.simulation.limits.gateway.commandBytesMax }
 
-    init(_ space: Keyspace) {
-        self.space = space
-        settings = space.run.simulation.cluster.settings
-        commandBytesMax = space.run.simulation.limits.gateway.commandBytesMax
-    }
-
-    func start() {
+    override func start() {
         space.repeating { [self] program, connection in
             switch program.random.below(10) {
             case 0, 1: try sendKey(program, connection)
@@ -138,6 +131,4 @@ final class SizeWorkload: NodeWorkload {
         _ = try send(Request(keyless: ["FUNCTION", "LOAD", "REplace", source]), isWithin: percent < 50 ? true : nil, program, connection)
     }
 
-    /// The other workloads find a shard that has stopped.
-    func audit(_ program: Program, at node: SimulatedNode) {}
 }

@@ -3,12 +3,9 @@ import RESP
 /// Scripts read a key of another family than the one that they name. They fail once the families are in different shards. Such a refusal must
 /// not change where the node looks for the named key.
 final class StrayWorkload: NodeWorkload {
-    private let space: Keyspace
     private var keys: [String] = []
 
-    init(_ space: Keyspace) { self.space = space }
-
-    func start() {
+    override func start() {
         space.repeating { [self] program, connection in
             while keys.count < space.run.plan.familyCount {
                 let key = space.key("anchor", family: keys.count)
@@ -31,7 +28,7 @@ final class StrayWorkload: NodeWorkload {
         try program.expect(response.value.text == key, "reachability: \(key) was written, and is read as \(response.value.words)")
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         let connection = space.connection(program, at: node)
         for key in keys { try check(connection.insist(Request(["GET", key])), key, program) }
         // No error may tell the client to try again for ever.

@@ -2,14 +2,11 @@ import Paxos
 
 /// A user has rights to some keys. It reaches no other key in any way, and gets nothing from a key whose right it has lost while it waited.
 final class UserWorkload: NodeWorkload {
-    private let space: Keyspace
     private let login = ["limited", "password"]
 
     static let defaultUser = "user default on nopass ~* &* +@all"
 
-    init(_ space: Keyspace) { self.space = space }
-
-    func start() {
+    override func start() {
         for node in space.run.simulation.nodes { grant(["open*", "queue*"], at: node) }
         space.repeating { [self] program, _ in
             let connection = ClientConnection(program, database: space.database, login: login)
@@ -55,7 +52,7 @@ final class UserWorkload: NodeWorkload {
         grant(["open*", "queue*"], at: node)
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         let count = try space.connection(program, at: node).insist(Request(["EXISTS", space.key("secret")])).value.number
         try program.expect(count == 0, "rights: \(login[0]) has written \(space.key("secret"))")
     }

@@ -16,14 +16,11 @@ final class ValueWorkload: NodeWorkload {
         var readCommand: [String] { [read[0], key] + read.dropFirst() }
     }
 
-    private let space: Keyspace
     private var values: [Value] = []
 
     private static let databases = [0, 0, 1, 15]
 
-    init(_ space: Keyspace) { self.space = space }
-
-    func start() {
+    override func start() {
         space.run.startClient(space.name) { [self] program in
             let connection = ClientConnection(program)
             let count = min(program.simulation.limits.shard.movedElementsMax * program.random.pick([2, 8, 20]), 300)
@@ -109,7 +106,7 @@ final class ValueWorkload: NodeWorkload {
         )
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         for database in Set(Self.databases).sorted() {
             let connection = ClientConnection(program, database: database, at: node)
             for value in values where value.database == database {

@@ -1,13 +1,10 @@
 /// A client watches a key, changes it over another connection, and then sends its transaction. The transaction must not happen, even if the key
 /// looks as it did before, or lies in another shard.
 final class WatchWorkload: NodeWorkload {
-    private let space: Keyspace
     /// The keys that those transactions would have written.
     private var markers: [String] = []
 
-    init(_ space: Keyspace) { self.space = space }
-
-    func start() {
+    override func start() {
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
             try watch(program, connection)
             // A failed attempt may leave the connection with a watched key.
@@ -38,7 +35,7 @@ final class WatchWorkload: NodeWorkload {
         try program.expect(!response.isDone, "watch: \(changes) came after WATCH, and the transaction for \(marker) has happened")
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         guard !markers.isEmpty else { return }
         let count = try space.connection(program, at: node).insist(Request(["EXISTS"] + markers.suffix(200))).value.number
         try program.expect(count == 0, "watch: \(count ?? 0) transactions have happened although their watched keys had changed")

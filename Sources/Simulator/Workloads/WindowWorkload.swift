@@ -3,13 +3,10 @@ import RESP
 /// Rate limits: short-lived counters in strings, hashes and fields. Each is written together with its TTL, so none is ever found without one.
 /// No time passes for keys within a script or a transaction.
 final class WindowWorkload: NodeWorkload {
-    private let space: Keyspace
     /// The commands that ask for the TTL of everything that was written.
     private var questions: [[String]] = []
 
-    init(_ space: Keyspace) { self.space = space }
-
-    func start() {
+    override func start() {
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
             let (key, lifetime) = (space.key("\(program.random.below(3))"), "\(program.random.pick([1, 2, 5, 20, 200]))")
             switch program.random.below(5) {
@@ -66,7 +63,7 @@ final class WindowWorkload: NodeWorkload {
             response.value.number == response.values[1].items.count, "expiry: HLEN and HKEYS of \(key) give \(response.values)")
     }
 
-    func audit(_ program: Program, at node: SimulatedNode) throws {
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
         let connection = space.connection(program, at: node)
         for question in questions { try check(connection.insist(Request(question)), question, program) }
     }

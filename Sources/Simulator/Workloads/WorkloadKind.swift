@@ -1,8 +1,17 @@
 /// Clients of whole nodes that check their own answers. They know only what `docs/commands.md` promises.
-protocol NodeWorkload: AnyObject {
-    func start()
+class NodeWorkload {
+    let space: Keyspace
+    /// A random number that selects the data type, for workloads that have several.
+    let variant: Int
+
+    init(_ space: Keyspace, variant: Int) {
+        self.space = space
+        self.variant = variant
+    }
+
+    func start() {}
     /// Checks the final state through one node. It runs once for each node, without faults or load.
-    func audit(_ program: Program, at node: SimulatedNode) throws
+    func audit(_ program: Program, at node: SimulatedNode) throws {}
 }
 
 /// The keys of one workload.
@@ -40,7 +49,7 @@ enum WorkloadKind: String, CaseIterable {
     static let (listingDatabase, flushedDatabase) = (7, 9)
 
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
-    static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [any NodeWorkload] {
+    static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
         let weighted: [WorkloadKind] = [.appends, .jobs, .jobs] + allCases.filter { $0 != .values && $0 != .sizes }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let kinds = [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
@@ -53,21 +62,21 @@ enum WorkloadKind: String, CaseIterable {
         }
     }
 
-    private func workload(_ space: Keyspace, variant: Int) -> any NodeWorkload {
+    private func workload(_ space: Keyspace, variant: Int) -> NodeWorkload {
         switch self {
-        case .values: ValueWorkload(space)
+        case .values: ValueWorkload(space, variant: variant)
         case .appends: AppendWorkload(space, variant: variant)
         case .bank: BankWorkload(space, variant: variant)
         case .jobs: JobWorkload(space, variant: variant)
-        case .windows: WindowWorkload(space)
-        case .leases: LeaseWorkload(space)
-        case .watches: WatchWorkload(space)
-        case .listing: ListingWorkload(space)
-        case .flushes: FlushWorkload(space)
-        case .strays: StrayWorkload(space)
-        case .libraries: LibraryWorkload(space)
-        case .users: UserWorkload(space)
-        case .sizes: SizeWorkload(space)
+        case .windows: WindowWorkload(space, variant: variant)
+        case .leases: LeaseWorkload(space, variant: variant)
+        case .watches: WatchWorkload(space, variant: variant)
+        case .listing: ListingWorkload(space, variant: variant)
+        case .flushes: FlushWorkload(space, variant: variant)
+        case .strays: StrayWorkload(space, variant: variant)
+        case .libraries: LibraryWorkload(space, variant: variant)
+        case .users: UserWorkload(space, variant: variant)
+        case .sizes: SizeWorkload(space, variant: variant)
         case .feeds: FeedWorkload(space, variant: variant)
         }
     }

@@ -1,3 +1,4 @@
+import Node
 import FaultVFS
 import Gateway
 import Paxos
@@ -77,9 +78,7 @@ final class ShardLife {
         let tableThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
         let writerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
         let snapshotThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
-        let owner = ReplicaOwner(
-            cluster: simulation.cluster.name, nodeName: node.description.name, node: node.id, shardName: description.name,
-            shard: description.id)
+        let owner = ReplicaOwner(simulation.cluster, node.description, description)
         let bytesBefore = node.bytesWrittenToLogs
         let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: isWitness).open(
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,

@@ -119,22 +119,19 @@ final class SimulatedNetwork {
     }
 
     func send(_ envelope: Envelope, shard: ShardID, from sender: SimulatedNode) {
-        let link = Link(from: sender.id, to: envelope.to.node)
-        guard !isCut(link, .everything) else { return }
-        simulation.statistics.messages += 1
-        send(frame(from: sender, to: link.to) { $0.writeSection(envelope, shard: shard, version: $1) }, .envelope(envelope, shard), link)
+        send(.envelope(envelope, shard), from: sender, to: envelope.to.node)
     }
 
     func send(_ message: NodeMessage, from sender: SimulatedNode, to receiver: NodeID) {
-        let link = Link(from: sender.id, to: receiver)
-        guard !isCut(link, .everything), sender.codec.version(for: receiver) > WireVersion.first else { return }
-        simulation.statistics.messages += 1
-        send(frame(from: sender, to: receiver) { bytes, _ in bytes.writeSection(message) }, .node(message), link)
+        if sender.codec.version(for: receiver) > WireVersion.first { send(.node(message), from: sender, to: receiver) }
     }
 
-    private func send(_ bytes: ByteBuffer, _ section: Section, _ link: Link) {
-        let usesDatagrams = simulation.links?.usesDatagrams(link) ?? true
-        if bytes.readableBytes > Self.datagramBytesMax || !usesDatagrams {
+    private func send(_ section: Section, from sender: SimulatedNode, to receiver: NodeID, byStream: Bool = false) {
+        let link = Link(from: sender.id, to: receiver)
+        guard !isCut(link, .everything) else { return }
+        simulation.statistics.messages += 1
+        let bytes = frame(section, from: sender, to: receiver)
+        if byStream || bytes.readableBytes > Self.datagramBytesMax || simulation.links?.usesDatagrams(link) == false {
             stream(bytes, section, link)
         } else {
             sendDatagram(bytes, section, link)
@@ -176,10 +173,7 @@ final class SimulatedNetwork {
     // MARK: Connections
 
     func send(_ message: ServiceMessage, shard: ShardID, from sender: SimulatedNode, to: NodeID) {
-        let link = Link(from: sender.id, to: to)
-        guard !isCut(link, .everything) else { return }
-        simulation.statistics.messages += 1
-        stream(frame(from: sender, to: to) { $0.writeSection(message, shard: shard, version: $1) }, .service(message, shard), link)
+        send(.service(message, shard), from: sender, to: to, byStream: true)
     }
 
     /// Goes to each node that runs and can read it, as in the production transport.
@@ -187,7 +181,7 @@ final class SimulatedNetwork {
         for receiver in simulation.nodes where receiver !== sender && receiver.life != nil {
             sayHello(sender, receiver, perMille: 1000)
             guard sender.codec.supportedLevel(of: receiver.id) >= .replicatedSettings else { continue }
-            let bytes = frame(from: sender, to: receiver.id) { bytes, _ in bytes.writeSection(message) }
+            let bytes = frame(.broadcast(message), from: sender, to: receiver.id)
             stream(bytes, .broadcast(message), Link(from: sender.id, to: receiver.id))
         }
     }
@@ -216,11 +210,11 @@ final class SimulatedNetwork {
         if count > Self.bytesOnTheWayMax { simulation.fail("bounds: \(count) bytes are on the way from \(link.from) to \(link.to)") }
     }
 
-    private func frame(from sender: SimulatedNode, to: NodeID, _ body: (inout ByteBuffer, UInt8) -> Void) -> ByteBuffer {
+    private func frame(_ section: Section, from sender: SimulatedNode, to: NodeID) -> ByteBuffer {
         sayHello(sender, simulation.node(to))
         var buffer = ByteBuffer()
         let frame = sender.codec.openFrame(to: to, in: &buffer)
-        body(&buffer, frame.version)
+        buffer.writeImmutableBuffer(section.bytes(frame.version))
         sender.codec.closeFrame(frame, in: &buffer)
         buffer.withUnsafeReadableBytes { simulation.mix(Checksum.of($0)) }
         return buffer
@@ -278,7 +272,7 @@ extension Section {
     /// Whether the decoded section equals the sent one. An older version omits some fields, so this compares the encoded bytes.
     fileprivate func encodesLike(_ sent: Section, version: UInt8) -> Bool { bytes(version) == sent.bytes(version) }
 
-    private func bytes(_ version: UInt8) -> ByteBuffer {
+    fileprivate func bytes(_ version: UInt8) -> ByteBuffer {
         var buffer = ByteBuffer()
         switch self {
         case .envelope(let envelope, let shard): buffer.writeSection(envelope, shard: shard, version: version)
