@@ -8,11 +8,7 @@ final class LoadConnection {
         /// When the operation was due, and when it was really sent.
         var intended: UInt64
         var sent: UInt64
-        var kind: OperationKind
-        var request: Request
-        var key: Int
-        /// In a checked load, the number that the value starts with.
-        var number = 0
+        var operation: OperationSource.Next
         var repliesLeft: Int
         var failure: Response.Failure?
     }

@@ -12,16 +12,18 @@ extension LoadLoop {
     /// Returns false if no operations are left.
     func issue(_ connection: LoadConnection, intended: UInt64, _ now: UInt64) -> Bool {
         guard let next = source.next(of: connection.index) else { return false }
-        source.write(next, dialect, into: &connection.output)
-        connection.pending.append(
-            LoadConnection.Pending(
-                intended: intended, sent: now, kind: next.kind, request: next.request, key: next.key, number: next.number,
-                repliesLeft: dialect.replyCount(next.request)))
+        send(next, connection, intended: intended, now)
         return true
     }
 
+    private func send(_ next: OperationSource.Next, _ connection: LoadConnection, intended: UInt64, _ now: UInt64) {
+        source.write(next, dialect, into: &connection.output)
+        connection.pending.append(
+            LoadConnection.Pending(intended: intended, sent: now, operation: next, repliesLeft: dialect.replyCount(next.request)))
+    }
+
     func take(_ reply: Response, _ connection: LoadConnection, _ now: UInt64) {
-        let isRead = connection.pending[0].request == .get
+        let isRead = connection.pending[0].operation.request == .get
         switch reply {
         case .failure(let failure):
             if connection.pending[0].failure == nil { connection.pending[0].failure = failure }
@@ -37,28 +39,21 @@ extension LoadLoop {
     }
 
     func finish(_ pending: LoadConnection.Pending, _ connection: LoadConnection, _ now: UInt64) {
+        var operation = pending.operation
         if let failure = pending.failure {
-            source.failed(pending.key, of: connection.index, isIndefinite: failure.isIndefinite)
+            source.failed(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
             recorder.fail(failure.code, at: now)
             // An open loop continues at its rate after an error.
             if schedule == nil { pause(connection, now) }
-        } else if pending.kind == .readModifyWrite, pending.request == .get {
-            return modify(pending, connection, now)
+        } else if operation.kind == .readModifyWrite, operation.request == .get {
+            // The latency of the second half counts from the start of the first.
+            operation.request = .set
+            return send(operation, connection, intended: pending.intended, now)
         } else {
-            source.succeeded(pending.key, pending.number)
-            recorder.succeed(pending.kind, intended: pending.intended, at: now)
+            source.succeeded(operation.key, operation.number)
+            recorder.succeed(operation.kind, intended: pending.intended, at: now)
         }
         offer(connection, now)
     }
 
-    /// Starts the second half of a read-modify-write. Its latency counts from the start of the first half.
-    private func modify(_ read: LoadConnection.Pending, _ connection: LoadConnection, _ now: UInt64) {
-        let next = OperationSource.Next(kind: read.kind, request: .set, key: read.key, number: 0)
-        source.write(next, dialect, into: &connection.output)
-        var write = read
-        write.request = .set
-        write.sent = now
-        write.repliesLeft = dialect.replyCount(.set)
-        connection.pending.append(write)
-    }
 }

@@ -4,8 +4,9 @@ import Randomness
 struct OperationSource {
     struct Next {
         let kind: OperationKind
-        let request: Request
+        var request: Request
         let key: Int
+        /// In a checked load, the number that the value starts with.
         let number: Int
     }
 

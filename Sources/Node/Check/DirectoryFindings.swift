@@ -96,9 +96,7 @@ struct DirectoryFindings {
     }
 
     private static func freeSpace(in existingPath: String, reserve: Int) -> CheckFinding? {
-        var status = statvfs()
-        guard statvfs(existingPath, &status) == 0 else { return nil }
-        let free = UInt64(status.f_bavail) * UInt64(status.f_frsize)
+        guard let free = StorageMedium.operatingSystem().fileSystem.freeBytes(in: existingPath) else { return nil }
         let text = "\(free >> 20) MiB are free on the disk"
         return free < UInt64(reserve) ? .note("\(text), less than disk-reserve (\(reserve >> 20) MiB): writes are refused") : .sound(text)
     }

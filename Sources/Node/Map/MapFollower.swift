@@ -23,7 +23,7 @@ actor MapFollower {
         self.runtime = runtime
         self.restart = restart
         table = MapTable(runtime)
-        port = Self.openPort(configuration, parts, runtime)
+        port = MonitoringPort(configuration, parts, runtime)
     }
 
     /// The cluster as of the node's start. Its settings apply until a restart.
@@ -87,7 +87,7 @@ actor MapFollower {
         await runtime.use(cluster, fileText: next.text)
         if former.http.map(former.listening) != next.node.http.map(next.node.listening) {
             await port?.stop()
-            port = Self.openPort(next, parts, runtime)
+            port = MonitoringPort(next, parts, runtime)
         }
         port?.use(cluster)
     }
@@ -141,7 +141,4 @@ actor MapFollower {
         shown = map
     }
 
-    private static func openPort(_ own: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle) -> MonitoringPort? {
-        MonitoringPort(cluster: own.cluster, node: own.node, disk: parts.disk, storage: parts.storage, runtime: runtime, log: parts.log)
-    }
 }

@@ -8,8 +8,6 @@ import StatusPage
 
 /// Answers the requests to a node's HTTP port. It is confined to that port's event loop, and asks the node's loops for their reports.
 final class Monitor {
-    /// Asks the node's event loop for a report.
-    typealias Collect = @Sendable () -> EventLoopFuture<NodeReport>
 
     private struct PeerError: Error, CustomStringConvertible {
         let description: String
@@ -24,9 +22,8 @@ final class Monitor {
     /// New shards reset the latency history.
     var cluster: ClusterDescription { didSet { if cluster.shards.count != oldValue.shards.count { history = TrafficHistory() } } }
     private let node: NodeDescription
-    private let disk: DiskUsage
-    private let commitTimes: @Sendable () -> [String: DurationHistogram]
-    private let collect: Collect
+    private let parts: NodeParts
+    private let runtime: NodeRuntimeHandle
 
     private var latest: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
     /// The last request to the node's event loop.
@@ -37,17 +34,12 @@ final class Monitor {
     /// Since when a peer has not answered this node, by its name.
     private var downSince: [String: String] = [:]
 
-    init(
-        cluster: ClusterDescription, node: NodeDescription, disk: DiskUsage,
-        commitTimes: @escaping @Sendable () -> [String: DurationHistogram],
-        eventLoop: any EventLoop, collect: @escaping Collect
-    ) {
+    init(cluster: ClusterDescription, node: NodeDescription, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, eventLoop: any EventLoop) {
         self.cluster = cluster
         self.node = node
-        self.disk = disk
-        self.commitTimes = commitTimes
+        self.parts = parts
+        self.runtime = runtime
         self.eventLoop = eventLoop
-        self.collect = collect
         collected = eventLoop.makeFailedFuture(ChannelError.eof)
     }
 
@@ -91,7 +83,7 @@ final class Monitor {
         if let latest, now - latest.askedAt < Self.reportAge { return latest.future }
         let promise = eventLoop.makePromise(of: NodeReport.self)
         let deadline = eventLoop.scheduleTask(in: Self.reportTimeout) { promise.fail(ChannelError.connectTimeout(Self.reportTimeout)) }
-        collected = collect().hop(to: eventLoop)
+        collected = runtime.report().hop(to: eventLoop)
         collected.whenComplete { result in
             deadline.cancel()
             promise.completeWith(result)
@@ -101,7 +93,7 @@ final class Monitor {
     }
 
     private func sample() {
-        disk.refresh()
+        parts.disk.refresh()
         report().assumeIsolated().whenSuccess { [self] report in
             history.add(report.gateway.times)
             for peer in report.status.peers {
@@ -114,7 +106,7 @@ final class Monitor {
 
     private func metrics(_ report: NodeReport) -> HTTPAnswer {
         let text = NodeMetrics.text(
-            report, disk: disk.sizes, commits: commitTimes(), settings: cluster.settings, process: ProcessUsage.read())
+            report, disk: parts.disk.sizes, commits: parts.storage.commitTimes, settings: cluster.settings, process: ProcessUsage.read())
         return HTTPAnswer(contentType: MetricsText.contentType, body: Array(text.utf8))
     }
 

@@ -16,18 +16,15 @@ struct MonitoringPort {
     private let monitor: NIOLoopBoundBox<Monitor>
 
     /// Nil if the cluster file gives the node no such port.
-    init?(
-        cluster: ClusterDescription, node: NodeDescription, disk: DiskUsage, storage: NodeStorage, runtime: NodeRuntimeHandle, log: Logger
-    ) {
+    init?(_ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle) {
+        let node = configuration.node
         guard let address = node.http else { return nil }
         server = HTTPServer()
         let eventLoop = server.eventLoop
         monitor = .makeBoxSendingValue(
-            Monitor(
-                cluster: cluster, node: node, disk: disk, commitTimes: { storage.commitTimes }, eventLoop: eventLoop,
-                collect: runtime.report), eventLoop: eventLoop)
+            Monitor(cluster: configuration.cluster, node: node, parts, runtime, eventLoop: eventLoop), eventLoop: eventLoop)
         eventLoop.execute { [monitor] in monitor.value.start() }
-        open(at: node.listening(for: address), isFirst: true, log)
+        open(at: node.listening(for: address), isFirst: true, parts.log)
     }
 
     func use(_ cluster: ClusterDescription) { server.eventLoop.execute { [monitor] in monitor.value.cluster = cluster } }
