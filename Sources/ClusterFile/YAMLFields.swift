@@ -1,4 +1,3 @@
-import Sharding
 import Yams
 
 /// The fields of one YAML mapping. The caller reads the fields it knows, and `refuseOthers` then rejects the rest.

@@ -1,5 +1,3 @@
-import Paxos
-
 /// An event at one replica.
 enum Event: Hashable, Sendable {
     /// The replica's election timeout expires: it has had no leader contact, or its own candidacy has not succeeded.

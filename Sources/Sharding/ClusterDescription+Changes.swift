@@ -1,5 +1,3 @@
-import Paxos
-
 extension ClusterDescription {
     /// A running node reloads nodes, shards, addresses, families and users. All other settings need a restart.
     package func needsRestart(for next: ClusterDescription) -> Bool {

@@ -2,7 +2,6 @@ import Encryption
 import Glibc
 import NIOCore
 import Paxos
-import Replica
 import ShardState
 import Sharding
 import Sockets

@@ -1,8 +1,6 @@
 import Encryption
 import NIOCore
-import Paxos
 import Sharding
-import Wire
 
 extension PeerTransport {
     /// Nil if nothing is encrypted.

@@ -1,7 +1,6 @@
 import Encryption
 import NIOCore
 import Paxos
-import Replica
 import Wire
 
 extension PeerTransport: DatagramDelegate {

@@ -1,6 +1,5 @@
 import ClusterFile
 import Logging
-import Replica
 import Sharding
 
 /// Applies the map's changes to a running node, and answers operators' requests about the map. `run` handles one event at a time.

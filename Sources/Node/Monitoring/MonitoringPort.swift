@@ -2,7 +2,6 @@ import HTTP
 import Logging
 import NIOCore
 import Sharding
-import Storage
 
 /// A node's HTTP port. If the port can't be opened, the node still serves its clients.
 struct MonitoringPort {

@@ -1,5 +1,4 @@
 import Logging
-import Sharding
 
 /// Writes one line to standard error for each event. The caller never waits for the reader of the log.
 struct NodeLog: LogHandler {

@@ -1,5 +1,4 @@
 import Encryption
-import Gateway
 import Logging
 import Replica
 import Scripting

@@ -5,7 +5,6 @@ import Logging
 import Loops
 import NIOCore
 import NIOPosix
-import Paxos
 import Replica
 import ShardState
 import Sharding

@@ -1,5 +1,4 @@
 import Replica
-import Sharding
 
 /// The map, and the changes that are under way.
 extension ClusterStatus {

@@ -3,7 +3,6 @@ import Foundation
 import NIOCore
 import NIOPosix
 import NIOSSL
-import RESP
 import Sharding
 
 /// Lets `decree bench`, which speaks no TLS, reach a node that encrypts. Each connection to a Unix socket gets an encrypted one to the node.

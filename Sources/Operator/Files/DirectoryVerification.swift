@@ -1,7 +1,6 @@
 package import ClusterFile
 import Foundation
 import Node
-import Paxos
 import Sharding
 import Storage
 

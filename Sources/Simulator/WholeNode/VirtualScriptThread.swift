@@ -1,4 +1,3 @@
-import Gateway
 import NIOCore
 import Paxos
 import Scripting

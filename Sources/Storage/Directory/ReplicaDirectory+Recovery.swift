@@ -1,5 +1,4 @@
 package import Paxos
-import Replica
 import SQLite
 
 extension ReplicaDirectory {

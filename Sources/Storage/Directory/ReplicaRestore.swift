@@ -1,5 +1,4 @@
 package import Paxos
-import SQLite
 import ShardState
 
 /// Creates a replica's directory from a backup, while the node is stopped.
