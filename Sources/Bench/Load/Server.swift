@@ -54,7 +54,8 @@ package struct Server: ~Copyable {
 
     /// Sends a POST request with JSON, and returns the body of the answer.
     mutating func post(_ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {
-        let (status, body) = try exchange(EtcdDialect("\(endpoint)").post(path, json)) { bytes throws(MalformedReply) in
+        let request = EtcdDialect.head(path, endpoint.description) + "\(json.utf8.count)\r\n\r\n" + json
+        let (status, body) = try exchange(Array(request.utf8)) { bytes throws(MalformedReply) in
             try HTTPResponse.read(bytes).map { (($0.status, Array(bytes[$0.body])), $0.end) }
         }
         guard status == 200 else { throw BenchFailure("\(path): HTTP \(status)") }

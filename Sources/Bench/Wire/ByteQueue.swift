@@ -33,6 +33,12 @@ package struct ByteQueue: ~Copyable {
 
     mutating func append(text: StaticString) { append(UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)) }
 
+    mutating func append(decimal number: Int) {
+        let digits = Decimal.digitCount(number)
+        Decimal.put(number, endingAt: digits, in: room(digits))
+        commit(digits)
+    }
+
     mutating func append(_ bytes: UnsafeBufferPointer<UInt8>) {
         guard let source = bytes.baseAddress, let target = room(bytes.count).baseAddress else { return }
         memcpy(target, source, bytes.count)

@@ -24,7 +24,6 @@ package enum Response: Hashable {
 }
 
 extension MalformedReply {
-
     func failure(at endpoint: Endpoint) -> BenchFailure { BenchFailure("\(endpoint) answers '\(start)': is it the server it should be?") }
 }
 

@@ -1,23 +1,37 @@
-import Foundation
 import RESP
 
 /// etcd's HTTP/JSON gateway. Each request is a POST, and a connection handles one at a time.
 package struct EtcdDialect {
-    private let host: String
+    private let putHead: [UInt8]
+    private let rangeHead: [UInt8]
 
-    package init(_ host: String) { self.host = host }
+    package init(_ host: String) {
+        putHead = Array(Self.head("/v3/kv/put", host).utf8)
+        rangeHead = Array(Self.head("/v3/kv/range", host).utf8)
+    }
 
-    /// A read is linearizable, which is etcd's default. The gateway's JSON has binary data in base 64.
+    /// The start of a request, up to the length of its body.
+    static func head(_ path: String, _ host: String) -> String {
+        "POST \(path) HTTP/1.1\r\nHost: \(host)\r\nContent-Type: application/json\r\nContent-Length: "
+    }
+
+    /// A read is linearizable, which is etcd's default. Writes in place, so that the load costs about the same in both protocols.
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
-        let valueField = request == .set ? #","value":"\#(Data(buffer: value).base64EncodedString())""# : ""
-        let json = #"{"key":"\#(Data(buffer: key).base64EncodedString())"\#(valueField)}"#
-        queue.append(post(request == .set ? "/v3/kv/put" : "/v3/kv/range", json))
+        let valueLength = request == .set ? Self.valueField.utf8CodeUnitCount + Base64.length(value.count) : 0
+        queue.append(request == .set ? putHead : rangeHead)
+        queue.append(decimal: Self.bracketBytes + Base64.length(key.count) + valueLength)
+        queue.append(text: "\r\n\r\n{\"key\":\"")
+        Base64.append(key, to: &queue)
+        if request == .set {
+            queue.append(text: Self.valueField)
+            Base64.append(value, to: &queue)
+        }
+        queue.append(text: "\"}")
     }
 
-    func post(_ path: String, _ json: String) -> [UInt8] {
-        let head = "POST \(path) HTTP/1.1\r\nHost: \(host)\r\nContent-Type: application/json\r\nContent-Length: \(json.utf8.count)\r\n\r\n"
-        return Array((head + json).utf8)
-    }
+    private static let valueField: StaticString = "\",\"value\":\""
+    /// The length of `{"key":"` and `"}`.
+    private static let bracketBytes = 10
 
     func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Response, end: Int)? {
         guard let (status, body, end) = try HTTPResponse.read(bytes) else { return nil }

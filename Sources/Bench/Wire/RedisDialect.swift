@@ -23,10 +23,8 @@ package struct RedisDialect {
     }
 
     private func append(bulk bytes: UnsafeBufferPointer<UInt8>, to queue: inout ByteQueue) {
-        let digits = Decimal.digitCount(bytes.count)
         queue.append(text: "$")
-        Decimal.put(bytes.count, endingAt: digits, in: queue.room(digits))
-        queue.commit(digits)
+        queue.append(decimal: bytes.count)
         queue.append(text: "\r\n")
         queue.append(bytes)
         queue.append(text: "\r\n")
