@@ -1,7 +1,7 @@
 /// Decodes a byte form, and throws if the bytes are invalid. Bytes from outside never trap.
 ///
 /// A reader is valid no longer than the buffer that it reads; `reading` keeps the two together.
-package struct ByteReader {
+@usableFromInline package struct ByteReader {
     @usableFromInline let buffer: UnsafeRawBufferPointer
     @usableFromInline var position = 0
 

@@ -1,6 +1,6 @@
 /// Builds a byte form. Numbers are little-endian unless stated otherwise. The methods are inlinable: a generic call across modules would
-/// cost more than writing the number.
-package struct ByteWriter: Sendable {
+/// cost more than writing the number. The compiler ignores `@inlinable` in a `package` type that is not `@usableFromInline`.
+@usableFromInline package struct ByteWriter: Sendable {
     @usableFromInline var storage: [UInt8] = []
 
     /// `capacity` is an estimate of the total size, in bytes.

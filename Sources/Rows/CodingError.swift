@@ -1,5 +1,5 @@
 /// The reason why bytes can't be decoded. Nothing has been changed, and this version will never be able to read them.
-package enum CodingError: Error, Hashable, CustomStringConvertible {
+@usableFromInline package enum CodingError: Error, Hashable, CustomStringConvertible {
     /// The bytes end before the value does.
     case truncated
     /// Bytes are left over after the value.
@@ -11,7 +11,7 @@ package enum CodingError: Error, Hashable, CustomStringConvertible {
     /// A field holds a value that no writer produces.
     case malformed(String)
 
-    package var description: String {
+    @usableFromInline package var description: String {
         switch self {
         case .truncated: "the bytes end too early"
         case .trailingBytes(let count): "\(count) bytes are left over"

@@ -25,6 +25,13 @@ package protocol DataOperation: Equatable, Sendable {
 
     /// Whether the leader runs the request as a procedure if the operation is not portable, or the group's feature level is too low for it.
     var hasProcedureFallback: Bool { get }
+
+    // No operation implements these: they follow from `operands`. As requirements they are compiled for each type, without generic calls.
+    var firstKey: Key { get }
+    var routedKeys: CommandKeys { get }
+    var byteCount: Int { get }
+    func writeOperands(to writer: inout ByteWriter, withFirstKey: Bool)
+    func decoded(from reader: inout ByteReader, firstKey: Key?) throws(CodingError) -> Self
 }
 
 /// An operation that changes nothing, so that it needs no entry in the log.
