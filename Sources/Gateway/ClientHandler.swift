@@ -88,7 +88,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelInactive(context: ChannelHandlerContext) {
-        letGo()
+        releaseResources()
         if let client { gateway.remove(client) }
     }
 
@@ -442,11 +442,11 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func abandon(_ context: ChannelHandlerContext) {
         gateway.counters.stalledConnections += 1
         // Frees the client's memory at once, because other clients may be about to be closed for lack of memory.
-        letGo()
+        releaseResources()
         context.close(promise: nil)
     }
 
-    private func letGo() {
+    private func releaseResources() {
         blocked?.clientHasLeft()
         blocked = nil
         flow.takeNoMore()

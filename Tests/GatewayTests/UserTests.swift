@@ -150,6 +150,11 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         #expect(users == [nil, Array("a".utf8)])
     }
 
+    @Test(arguments: ["1", "x"]) func aRequestThatCannotBeParsedStillHasItsKeys(count: String) throws {
+        let client = try client("user a on nopass ~a +@all\nuser default on nopass ~* &* +@all")
+        #expect(try client.ask("ACL", "DRYRUN", "a", "XREAD", "COUNT", count, "STREAMS", "b", "0").contains("access the 'b' key"))
+    }
+
     @Test func refusalsAreListed() throws {
         let client = try client("user a on nopass ~a +@all\nuser default on nopass ~* &* +@all")
         #expect(

@@ -85,7 +85,7 @@ extension Group {
         } else if last > acceptor.upTo {
             var accepted: [SlottedEntry] = []
             acceptor.accept(message, into: &log, &accepted)
-            acceptor.acceptEarly(into: &log, &accepted)
+            acceptor.acceptBuffered(into: &log, &accepted)
             writeAcceptance(of: accepted, now, &output)
         } else {
             // This is a duplicate, so the acknowledgement may have been lost.

@@ -68,7 +68,7 @@ extension Group {
             acceptor.skip(to: chosenUpTo, in: log)
             if acceptor.ballot == promised, acceptor.ballot > .zero {
                 var accepted: [SlottedEntry] = []
-                acceptor.acceptEarly(into: &log, &accepted)
+                acceptor.acceptBuffered(into: &log, &accepted)
                 writeAcceptance(of: accepted, now, &output)
             }
         }

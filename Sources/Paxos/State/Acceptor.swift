@@ -59,7 +59,7 @@ struct Acceptor: Hashable, Sendable {
     }
 
     /// Accepts the buffered runs whose gap has closed.
-    mutating func acceptEarly(into log: inout Log, _ accepted: inout [SlottedEntry]) {
+    mutating func acceptBuffered(into log: inout Log, _ accepted: inout [SlottedEntry]) {
         while let message = early.first, message.first <= upTo.next {
             earlyBytes -= early.removeFirst().entries.byteCount
             accept(message, into: &log, &accepted)

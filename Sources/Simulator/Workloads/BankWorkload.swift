@@ -81,7 +81,9 @@ final class BankWorkload: NodeWorkload {
         let responses = try connection.send([Request(.plain, keys: keys, [["WATCH"] + keys]), Request(read(from)), Request(read(to))])
         guard responses.allSatisfy(\.isDone) else { return connection.close() }
         let balances = responses.map { $0.value.number ?? 0 }
-        var request = Request(.transaction, keys: keys, [write(from, "\(balances[1] - 1)"), write(to, "\(balances[2] + 1)")])
+        let writes = [write(from, "\(balances[1] - 1)"), write(to, "\(balances[2] + 1)")]
+        let asOne = ["MSETEX", "2"] + writes.flatMap { $0.dropFirst() } + ["KEEPTTL"]
+        var request = Request(.transaction, keys: keys, kind == .strings && from < to ? [asOne] : writes)
         request.features = [.watch]
         _ = try connection.send(request, mayConnect: false)
     }

@@ -24,10 +24,12 @@ final class LeaseWorkload: NodeWorkload {
     private func hold(_ program: Program, _ connection: ClientConnection) throws {
         let (key, lifetime) = (space.newKey("lease"), program.random.pick([600, 900, 1_500] as [Int64]))
         let fields = (0..<program.random.pick([1, 6, 20])).map { "f\($0)" }
+        let twin = key + ":twin"
         let (create, renew) =
-            switch program.random.below(3) {
+            switch program.random.below(4) {
             case 0: (["SET", key, "held"], ["PEXPIRE", key, "\(lifetime)"])
             case 1: (["SADD", key] + fields, ["PEXPIRE", key, "\(lifetime)"])
+            case 2: (["MSET", twin, "held", key, "held"], ["MSETEX", "2", twin, "held", key, "held", "XX", "PX", "\(lifetime)"])
             default:
                 (["HSET", key] + fields.flatMap { [$0, "held"] }, ["HPEXPIRE", key, "\(lifetime)", "FIELDS", "\(fields.count)"] + fields)
             }
@@ -36,7 +38,7 @@ final class LeaseWorkload: NodeWorkload {
         repeat {
             if response.isDone { livesUntil[key] = response.sentAt + .milliseconds(lifetime * 97 / 100) }
             try program.sleep(.milliseconds(lifetime / 6))
-            response = try connection.send(Request(renew, space.run.way(program)))
+            response = try connection.send(Request(space.run.way(program), keys: [key], [renew]))
             guard isAlive(key, program) else { return }
             try program.expect(
                 response.value.words.allSatisfy { $0 == "1" },
