@@ -97,6 +97,16 @@ import Testing
         #expect(try client.ask("EXEC") == "*2\r\n-ERR radius cannot be negative\r\n+OK\r\n")
     }
 
+    @Test(arguments: [["GEOSEARCH", "long"], ["GEOSEARCHSTORE", "long", "a"], ["GEOSEARCHSTORE", "a", "long"]])
+    func aSearchWithTooLongAKeyAbortsItsTransaction(words: [String]) throws {
+        let client = try TestClient()
+        let search = words.map { $0 == "long" ? String(repeating: "a", count: 4097) : $0 } + ["FROMMEMBER", "m", "BYRADIUS", "1", "KM"]
+        _ = try client.ask("MULTI")
+        try client.send(request(search))
+        #expect(try client.received() == "-ERR key of 4097 bytes is over the limit of 4096 (key-bytes)\r\n")
+        #expect(try client.ask("EXEC") == "-EXECABORT Transaction discarded because of previous errors.\r\n")
+    }
+
     /// Replicas on different machines could compute different distances.
     @Test(arguments: [
         (["GEOSEARCH", "a"], false, false), (["GEOSEARCH", "a"], true, true), (["GEOSEARCHSTORE", "a1", "a"], false, true),

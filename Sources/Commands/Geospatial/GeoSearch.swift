@@ -25,11 +25,12 @@ struct GeoSearch: ReadOperation {
         DataCommand(
             name, arity: arity, mayStore ? .slowWrite + [.movableKeys] : [.readonly], keys: .reads, .geo, since: since,
             complexity: "O(N+log(M))", summary
-        ) { parse($0, syntax, takesStoreOption: mayStore) }
+        ) { try parse($0, syntax, takesStoreOption: mayStore) }
     }
 
-    /// Wrong arguments become a reply, so that a transaction goes on after them, as in Redis.
-    fileprivate static func parse(_ request: CommandRequest, _ syntax: GeoRequest.Syntax, takesStoreOption: Bool) -> ParsedCommand {
+    /// Wrong arguments become a reply, so that a transaction goes on after them, as in Redis. A key that is too long aborts it, as for all commands.
+    fileprivate static func parse(_ request: CommandRequest, _ syntax: GeoRequest.Syntax, takesStoreOption: Bool) throws -> ParsedCommand {
+        _ = try request.keys(1..<(syntax == .searchAndStore ? 3 : 2))
         do { return try GeoRequest(request, syntax, takesStoreOption: takesStoreOption).command } catch {
             return .reply(.error(RequestError(thrown: error).text))
         }
@@ -60,7 +61,7 @@ struct GeoSearchStore: ComputedWrite {
     static let commands: [DataCommand] = .single(
         "geosearchstore", arity: -8, .slowWrite, keys: .storesFromOne, .geo, since: "6.2.0", complexity: "O(N+log(M))",
         "Stores the members in a circle or a box as a sorted set."
-    ) { GeoSearch.parse($0, .searchAndStore, takesStoreOption: false) }
+    ) { try GeoSearch.parse($0, .searchAndStore, takesStoreOption: false) }
 
     var code: OperationCode { .collection(121, level: 3) }
     var isPortable: Bool { false }
