@@ -104,7 +104,7 @@ package struct RestorePlan: Hashable, Sendable {
                 checksum.add(Array(piece))
                 byteCount += UInt64(piece.count)
             }
-        } catch { throw OutputFile.failure("read", path) }
+        } catch { throw .inputOutput("can't read \(path): \(error.localizedDescription)") }
         guard byteCount == saved.bytes, checksum.checksum == UInt64(saved.hash, radix: 16) else {
             throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from backup.json")
         }
