@@ -83,6 +83,11 @@ package struct Connection: ~Copyable {
         return rows
     }
 
+    /// A file of an older release lacks the newer tables, and may be read before it is migrated.
+    package borrowing func hasTable(_ name: String) throws(SQLiteError) -> Bool {
+        try integer("SELECT count(*) FROM sqlite_schema WHERE name = '\(name)'") == 1
+    }
+
     package borrowing func setBusyTimeout(milliseconds: Int32) {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }

@@ -63,13 +63,8 @@ final class DatabaseHandle {
     }
 
     private func run(_ statement: OpaquePointer?) throws(SQLiteError) {
+        defer { sqlite3_reset(statement) }
         let code = sqlite3_step(statement)
-        if code == SQLITE_DONE {
-            sqlite3_reset(statement)
-            return
-        }
-        let error = SQLiteError(code: code, database: pointer)
-        sqlite3_reset(statement)
-        throw error
+        guard code == SQLITE_DONE else { throw SQLiteError(code: code, database: pointer) }
     }
 }

@@ -70,15 +70,15 @@ package struct Statement: ~Copyable {
         reset()
     }
 
-    /// Runs the statement with these values for its parameters, from the first one on. The list costs an allocation.
-    package borrowing func run(with values: any Parameter...) throws(SQLiteError) {
-        for (offset, value) in values.enumerated() { try value.bind(to: self, at: Int32(offset + 1)) }
+    /// Runs the statement with these values for its parameters, from the parameter `first` on. The list costs an allocation.
+    package borrowing func run(with values: any Parameter..., from first: Int32 = 1) throws(SQLiteError) {
+        for (offset, value) in values.enumerated() { try value.bind(to: self, at: first + Int32(offset)) }
         try run()
     }
 
-    /// Runs the statement to its end. Returns the number of rows that it has changed.
+    /// Like `run`. Returns the number of rows that the statement has changed.
     package borrowing func runCounting() throws(SQLiteError) -> Int {
-        while try step() {}
+        try run()
         return Int(sqlite3_changes64(sqlite3_db_handle(pointer)))
     }
 

@@ -33,12 +33,14 @@ package final class SerialThread: StorageExecutor {
         case stop
     }
 
+    fileprivate let name: String
     private let state = Mutex(State())
     private let wake = DispatchSemaphore(value: 0)
 
     /// Linux shows only the first 15 bytes of `name`.
     package init(name: String) throws(StorageError) {
-        let box = Unmanaged.passRetained(Start(thread: self, name: String(decoding: name.utf8.prefix(15), as: UTF8.self)))
+        self.name = String(decoding: name.utf8.prefix(15), as: UTF8.self)
+        let box = Unmanaged.passRetained(self)
         var thread = pthread_t()
         let code = pthread_create(&thread, nil, serialThreadMain, box.toOpaque())
         guard code == 0 else {
@@ -123,21 +125,11 @@ package final class SerialThread: StorageExecutor {
     }
 }
 
-private final class Start: Sendable {
-    let thread: SerialThread
-    let name: String
-
-    init(thread: SerialThread, name: String) {
-        self.thread = thread
-        self.name = name
-    }
-}
-
 private func serialThreadMain(_ argument: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
     guard let argument else { return nil }
-    let start = Unmanaged<Start>.fromOpaque(argument).takeRetainedValue()
-    nameThisThread(start.name)
-    start.thread.run()
+    let thread = Unmanaged<SerialThread>.fromOpaque(argument).takeRetainedValue()
+    nameThisThread(thread.name)
+    thread.run()
     return nil
 }
 

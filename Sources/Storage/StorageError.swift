@@ -31,6 +31,10 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
             + "decree replace --endpoint HOST:PORT --node NAME"
     }
 
+    static func damaged(_ path: String, _ problem: String) -> StorageError { StorageError(.damaged, "\(path): \(problem)") }
+
+    static func ledgerDamaged(_ path: String, _ problem: String) -> StorageError { .damaged(path, "\(problem); \(mustNotVote(path))") }
+
     static func locked(_ path: String) -> StorageError {
         StorageError(.busy, "\(path) is locked by another program (is a sqlite3 shell in a transaction?)")
     }

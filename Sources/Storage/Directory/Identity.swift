@@ -13,7 +13,7 @@ struct Identity: Hashable {
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Identity? {
         guard let found = try stored(path, { () throws(SQLiteError) in try row(connection) }) else { return nil }
         guard let identity = found.identity, LedgerChecksum.of(identity) == found.checksum else {
-            throw StorageError(.damaged, "\(path): the identity row is not what this program wrote; \(StorageError.mustNotVote(path))")
+            throw .ledgerDamaged(path, "the identity row is not what this program wrote")
         }
         return identity
     }
@@ -23,12 +23,9 @@ struct Identity: Hashable {
         let row = try connection.prepare(
             "SELECT cluster, node, node_id, shard, shard_id, incarnation, boot, origin_slot, origin_hash, checksum FROM identity")
         guard try row.step() else { return nil }
-        guard let node = UInt16(row.text(2)), let shard = UInt32(row.text(4)), let incarnation = UInt64(row.text(5), radix: 16),
-            let boot = row.count(6), let origin = row.count(7)
+        guard let owner = ReplicaOwner(row), let incarnation = UInt64(row.text(5), radix: 16), let boot = row.count(6),
+            let origin = row.count(7)
         else { return (nil, 0) }
-        let owner = ReplicaOwner(
-            cluster: row.text(0), nodeName: row.text(1), node: NodeID(rawValue: node), shardName: row.text(3),
-            shard: ShardID(rawValue: shard))
         let replica = ReplicaIdentity(node: owner.node, incarnation: Incarnation(rawValue: incarnation), boot: Boot(rawValue: boot))
         let identity = Identity(owner: owner, replica: replica, origin: Origin(slot: Slot(origin), hash: row.unsigned(8)))
         return (identity, row.unsigned(9))
@@ -43,12 +40,8 @@ struct Identity: Hashable {
             VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, strftime('%Y-%m-%d %H:%M:%S', 'now'))
             """)
         try owner.bind(to: statement)
-        try statement.bind(replica.incarnation.description, at: 6)
-        try statement.bind(replica.boot.count, at: 7)
-        try statement.bind(origin.slot.rawValue, at: 8)
-        try statement.bind(origin.hash, at: 9)
-        try statement.bind(LedgerChecksum.of(self), at: 10)
-        try statement.run()
+        try statement.run(
+            with: replica.incarnation.description, replica.boot.count, origin.slot.rawValue, origin.hash, LedgerChecksum.of(self), from: 6)
         try StoredStarts.add(replica.boot, connection)
     }
 
@@ -64,6 +57,12 @@ struct Identity: Hashable {
 }
 
 extension ReplicaOwner {
+    /// From the columns 0 to 4. Nil if they hold values that no version writes.
+    init?(_ row: borrowing Statement) {
+        guard let node = UInt16(row.text(2)).map(NodeID.init(rawValue:)), let shard = UInt32(row.text(4)) else { return nil }
+        self.init(cluster: row.text(0), nodeName: row.text(1), node: node, shardName: row.text(3), shard: ShardID(rawValue: shard))
+    }
+
     /// Binds the owner to the parameters 1 to 5.
     func bind(to statement: borrowing Statement) throws(SQLiteError) {
         try statement.bind(cluster, at: 1)

@@ -19,61 +19,46 @@ package struct ReplicaInspection: Hashable, Sendable {
     /// The last entries of the log, ascending.
     package let lastEntries: [InspectedEntry]
     /// Nil if the file is missing, or if nothing was ever applied to it.
-    package let table: InspectedTable?
+    package private(set) var table: InspectedTable?
+    private let tablePath: String
 
     /// `directory` is the replica's (`DIR/shard`). If the node runs, each file is read at one moment, the table a little later than the ledger.
     package init(directory: String, entriesMax: Int = 10) throws(StorageError) {
-        let ledgerPath = ReplicaDirectory.ledgerPath(directory)
-        let ledger = try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) in
-            try Ledger(connection, ledgerPath, entriesMax: entriesMax)
+        let found = try Reading.file(ReplicaDirectory.ledgerPath(directory), .ledger) { (connection) throws(StorageError) in
+            try ReplicaInspection(ledger: connection, in: directory, entriesMax: entriesMax)
         }
-        guard let ledger, let identity = ledger.identity, let acceptor = ledger.acceptor else {
+        guard let found, var found else {
             throw StorageError(.other, "there is no replica in \(directory): it has no ledger.sqlite, or an empty one")
         }
-        let tablePath = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
-        table = try Reading.file(tablePath, .table) { (connection) throws(StorageError) in
-            try InspectedTable(connection, tablePath)
-        }?.flatMap { $0 }
+        let path = found.tablePath
+        found.table = try Reading.file(path, .table) { (connection) throws(StorageError) in try InspectedTable(connection, path) } ?? nil
+        self = found
+    }
+
+    /// Without the table. Nil if the ledger has no replica yet.
+    private init?(ledger connection: borrowing Connection, in directory: String, entriesMax: Int) throws(StorageError) {
+        let ledgerPath = ReplicaDirectory.ledgerPath(directory)
+        let identity = try Identity.read(connection, ledgerPath)
+        genesis = try Members.genesis(connection, ledgerPath)
+        configurations = try Members.configurations(connection, ledgerPath)
+        let acceptor = try Acceptor.read(connection, ledgerPath)
+        (firstSlot, lastSlot, lastEntries) = try stored(ledgerPath) { () throws(SQLiteError) in
+            let first = try connection.integer("SELECT min(slot) FROM log") ?? 0
+            let last = try connection.integer("SELECT max(slot) FROM log") ?? 0
+            let entries = try connection.rows("SELECT \(LogRow.columns) FROM log ORDER BY slot DESC LIMIT \(entriesMax)") {
+                InspectedEntry(slot: Slot($0.unsigned(0)), entry: LogRow.entry($0)?.entry)
+            }
+            return (Slot(UInt64(bitPattern: first)), Slot(UInt64(bitPattern: last)), entries.reversed())
+        }
+        guard let identity, let acceptor else { return nil }
         path = directory
+        tablePath = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
         owner = identity.owner
         self.identity = identity.replica
         promise = acceptor.promise
         stage = acceptor.stage
         chosenUpTo = acceptor.chosenUpTo
         compactedUpTo = acceptor.compactedUpTo
-        genesis = ledger.genesis
-        configurations = ledger.configurations
-        firstSlot = ledger.firstSlot
-        lastSlot = ledger.lastSlot
-        lastEntries = ledger.lastEntries
-    }
-
-    private struct Ledger {
-        let identity: Identity?
-        let acceptor: Acceptor?
-        let genesis: [Configuration.Member]
-        let configurations: [ChosenConfiguration]
-        let firstSlot: Slot
-        let lastSlot: Slot
-        let lastEntries: [InspectedEntry]
-
-        init(_ connection: borrowing Connection, _ path: String, entriesMax: Int) throws(StorageError) {
-            identity = try Identity.read(connection, path)
-            genesis = try Members.genesis(connection, path)
-            configurations = try Members.configurations(connection, path)
-            acceptor = try Acceptor.read(connection, path)
-            (firstSlot, lastSlot, lastEntries) = try stored(path) { () throws(SQLiteError) in
-                let first = try connection.integer("SELECT min(slot) FROM log") ?? 0
-                let last = try connection.integer("SELECT max(slot) FROM log") ?? 0
-                let rows = try connection.prepare("SELECT \(LogRow.columns) FROM log ORDER BY slot DESC LIMIT ?1")
-                try rows.bind(Int64(entriesMax), at: 1)
-                var entries: [InspectedEntry] = []
-                while try rows.step() {
-                    entries.append(InspectedEntry(slot: Slot(rows.unsigned(0)), entry: LogRow.entry(rows)?.entry))
-                }
-                return (Slot(UInt64(bitPattern: first)), Slot(UInt64(bitPattern: last)), entries.reversed())
-            }
-        }
     }
 }
 

@@ -9,7 +9,7 @@ package struct RestoreMark {
 
     private let path: String
     private let directory: String
-    private let fileSystem: FileSystem
+    private let fileSystem: FileSystem = FileSystem()
 
     package static func stands(in directory: String) -> Bool { FileSystem.exists("\(directory)/\(name)") }
 
@@ -29,7 +29,6 @@ package struct RestoreMark {
     package init(directory: String) throws(StorageError) {
         path = "\(directory)/\(Self.name)"
         self.directory = directory
-        fileSystem = FileSystem()
         if Self.stands(in: directory) { try clear() }
         try fileSystem.write(Array("decree restore has not finished here: run it again.\n".utf8), to: path, at: 0)
         try fileSystem.sync(path)

@@ -1,15 +1,13 @@
 /// One finding of an offline verification, in one line.
 package struct Finding: Hashable, Sendable, CustomStringConvertible {
     /// Ascending.
-    package enum Severity: Int, Hashable, Sendable, Comparable {
+    package enum Severity: Hashable, Sendable, Comparable {
         /// No problem.
         case sound
         /// A problem that the node repairs by itself.
         case repairable
         /// The replica must not vote, or can't be opened.
         case damaged
-
-        package static func < (left: Severity, right: Severity) -> Bool { left.rawValue < right.rawValue }
     }
 
     package let severity: Severity

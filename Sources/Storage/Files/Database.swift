@@ -55,3 +55,11 @@ func stored<Result: ~Copyable>(
         throw StorageError(error, path: path)
     }
 }
+
+/// The same for a `body` that returns nil if a row is not what was written. Then it throws `damage`.
+func stored<Result>(
+    _ path: String, else damage: @autoclosure () -> StorageError, _ body: () throws(SQLiteError) -> Result?
+) throws(StorageError) -> Result {
+    guard let result = try stored(path, body) else { throw damage() }
+    return result
+}

@@ -57,5 +57,4 @@ struct FileSystem: StorageFileSystem {
         StorageError(
             errno == ENOSPC || errno == EDQUOT ? .full : .inputOutput, "can't \(action) \(path): \(String(cString: strerror(errno)))")
     }
-
 }

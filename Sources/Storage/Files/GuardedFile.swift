@@ -29,6 +29,18 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         file.withLock { $0 = nil }
     }
 
+    /// Like `perform`, but a full disk or a lock does not end the use of the file. The caller gets that error, and may try again.
+    func attempt<Value: Sendable>(_ body: (inout File) throws(StorageError) -> Value) -> Result<Value, StorageError>? {
+        perform { (file) throws(StorageError) in
+            do throws(StorageError) {
+                return .success(try body(&file))
+            } catch {
+                guard error.kind == .full || error.kind == .busy else { throw error }
+                return .failure(error)
+            }
+        }
+    }
+
     /// Nil when the file is closed or has failed.
     func perform<Result: Sendable>(_ body: (inout File) throws(StorageError) -> Result) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }

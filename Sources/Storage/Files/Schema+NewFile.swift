@@ -21,5 +21,4 @@ extension Schema {
         statements += ["UPDATE migrations SET applied_at = \(now)", "PRAGMA user_version = \(kind.migrations.count)"]
         return statements.joined(separator: ";\n")
     }
-
 }

@@ -26,20 +26,10 @@ struct Acceptor: Hashable {
         VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
         """
 
-    /// The acceptor of a new ledger. If its log begins after `slot`, it has no rows at that slot or below.
-    init(tableGeneration: UInt64, beginsBehind slot: Slot = .none, stamp: Stamp = .zero) {
-        self.tableGeneration = tableGeneration
-        chosenUpTo = slot
-        compactedUpTo = slot
-        compactedStamp = stamp
-    }
-
     /// Nil if the ledger has no such row. Throws if the row is damaged: a value that the disk has changed must not be mistaken for a promise.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Acceptor? {
         guard let found = try stored(path, { () throws(SQLiteError) in try checked(connection) }) else { return nil }
-        guard let acceptor = found else {
-            throw StorageError(.damaged, "\(path): the acceptor row is not what this program wrote; \(StorageError.mustNotVote(path))")
-        }
+        guard let acceptor = found else { throw .ledgerDamaged(path, "the acceptor row is not what this program wrote") }
         return acceptor
     }
 
@@ -56,13 +46,9 @@ struct Acceptor: Hashable {
         guard let round = row.count(0), let node = UInt16(exactly: row.integer(1)), let chosen = row.count(2), let compacted = row.count(3),
             let stage = UInt8(exactly: row.integer(5)).flatMap(Stage.init), let generation = row.count(6)
         else { return nil }
-        var acceptor = Acceptor(tableGeneration: generation)
-        acceptor.promise = Ballot(round: round, node: NodeID(rawValue: node))
-        acceptor.chosenUpTo = Slot(chosen)
-        acceptor.compactedUpTo = Slot(compacted)
-        acceptor.compactedStamp = Stamp(rawValue: row.unsigned(4))
-        acceptor.stage = stage
-        acceptor.membersChecksum = row.unsigned(7)
+        let acceptor = Acceptor(
+            promise: Ballot(round: round, node: NodeID(rawValue: node)), chosenUpTo: Slot(chosen), compactedUpTo: Slot(compacted),
+            compactedStamp: Stamp(rawValue: row.unsigned(4)), stage: stage, tableGeneration: generation, membersChecksum: row.unsigned(7))
         return (acceptor, row.unsigned(8))
     }
 

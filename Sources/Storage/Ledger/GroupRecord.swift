@@ -70,7 +70,7 @@ enum StoredSettings {
     /// Ascending by slot. Empty for a file of release 0.1.0, which lacks the table and may be read without an upgrade. Nil if a row holds values that
     /// no version writes.
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [Row]? {
-        guard try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = 'replicated_settings'") == 1 else { return [] }
+        guard try connection.hasTable("replicated_settings") else { return [] }
         return try connection.checkedRows("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot") { row in
             guard let slot = row.count(0), let level = UInt16(exactly: row.integer(1)), let alpha = row.count(2),
                 1...UInt64(UInt32.max) ~= alpha

@@ -6,12 +6,7 @@ import SQLite
 /// compacts its log past them. A damaged row that is not known to be chosen is another matter: the replica has forgotten what it accepted.
 extension LedgerFile {
     /// The answer to a peer's read, and a line for the operator if damage was found.
-    struct Served {
-        let rows: LogRows
-        let notice: String?
-    }
-
-    mutating func serve(_ request: LedgerRead) throws(StorageError) -> Served {
+    mutating func serve(_ request: LedgerRead) throws(StorageError) -> (rows: LogRows, notice: String?) {
         let piece = try piece(from: request.from, through: request.through, byteLimit: request.byteLimit)
         var notice: String?
         if let slot = try damagedSlot(piece, request), slot > compaction.damagedUpTo {
@@ -22,7 +17,7 @@ extension LedgerFile {
         let damaged = min(compaction.damagedUpTo, compaction.durableUpTo)
         if damaged > acceptor.compactedUpTo { try compact(upTo: damaged) }
         let entries = request.from > acceptor.compactedUpTo ? piece.entries : []
-        return Served(rows: LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice: notice)
+        return (LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice)
     }
 
     private borrowing func damagedSlot(_ piece: Piece, _ request: LedgerRead) throws(StorageError) -> Slot? {

@@ -40,7 +40,8 @@ struct LedgerFile: ~Copyable {
             if found == nil {
                 invariant(freshIncarnation != .unknown, "an incarnation is not 0")
                 try fresh.insert(connection)
-                try Acceptor(tableGeneration: freshTable, beginsBehind: origin.slot, stamp: stamp)
+                // The log has no rows at the origin's slot or below.
+                try Acceptor(chosenUpTo: origin.slot, compactedUpTo: origin.slot, compactedStamp: stamp, tableGeneration: freshTable)
                     .write(with: try connection.prepare(Acceptor.write))
                 let segmentMap = SegmentMap(slots: medium.limits.logSegmentSlots)
                 try segmentMap.write(over: segmentMap, connection)

@@ -4,7 +4,6 @@ import SQLite
 /// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing. The replica's node must be stopped and
 /// unable to start meanwhile: the caller holds the node's `LOCK`.
 package enum LedgerVerification {
-
     /// `directory` is the replica's (`DIR/shard`).
     package static func findings(inReplica directory: String) -> [Finding] {
         let path = ReplicaDirectory.ledgerPath(directory)

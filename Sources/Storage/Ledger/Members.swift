@@ -13,9 +13,7 @@ enum Members {
 
     static func write(_ chosen: ChosenConfiguration, _ connection: borrowing Connection) throws(SQLiteError) {
         let statement = try connection.prepare(
-            """
-            INSERT OR REPLACE INTO configurations (slot, number, node_id, incarnation, is_voter) VALUES (?1, ?2, ?3, ?4, ?5)
-            """)
+            "INSERT OR REPLACE INTO configurations (slot, number, node_id, incarnation, is_voter) VALUES (?1, ?2, ?3, ?4, ?5)")
         for member in chosen.configuration.members {
             try statement.run(
                 with: chosen.slot.rawValue, chosen.configuration.number, Int64(member.node.rawValue), member.incarnation.description,
@@ -24,16 +22,12 @@ enum Members {
     }
 
     static func genesis(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [Configuration.Member] {
-        let members = try stored(path) { () throws(SQLiteError) in try genesisRows(connection) }
-        guard let members else { throw damage(path) }
-        return members
+        try stored(path, else: damage(path)) { () throws(SQLiteError) in try genesisRows(connection) }
     }
 
     /// Ascending by number.
     static func configurations(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [ChosenConfiguration] {
-        let configurations = try stored(path) { () throws(SQLiteError) in try configurationRows(connection) }
-        guard let configurations else { throw damage(path) }
-        return configurations
+        try stored(path, else: damage(path)) { () throws(SQLiteError) in try configurationRows(connection) }
     }
 
     /// The checksum over the rows as stored. Nil if a row holds values that no version writes.
@@ -45,7 +39,7 @@ enum Members {
     }
 
     static func damage(_ path: String) -> StorageError {
-        StorageError(.damaged, "\(path): the members' rows are not what this program wrote; \(StorageError.mustNotVote(path))")
+        .ledgerDamaged(path, "the members' rows are not what this program wrote")
     }
 
     private static func genesisRows(_ connection: borrowing Connection) throws(SQLiteError) -> [Configuration.Member]? {
@@ -55,14 +49,12 @@ enum Members {
     }
 
     private static func configurationRows(_ connection: borrowing Connection) throws(SQLiteError) -> [ChosenConfiguration]? {
-        let statement = try connection.prepare(
-            "SELECT slot, number, node_id, incarnation, is_voter FROM configurations ORDER BY number, node_id")
-        var rows: [(slot: Slot, number: UInt64, member: Configuration.Member)] = []
-        while try statement.step() {
-            guard let slot = statement.count(0), let number = statement.count(1), let member = Configuration.Member(statement, from: 2)
-            else { return nil }
-            rows.append((Slot(slot), number, member))
+        let select = "SELECT slot, number, node_id, incarnation, is_voter FROM configurations ORDER BY number, node_id"
+        let rows = try connection.checkedRows(select) { row -> (slot: Slot, number: UInt64, member: Configuration.Member)? in
+            guard let slot = row.count(0), let number = row.count(1), let member = Configuration.Member(row, from: 2) else { return nil }
+            return (Slot(slot), number, member)
         }
+        guard let rows else { return nil }
         var configurations: [ChosenConfiguration] = []
         var start = rows.startIndex
         while start < rows.endIndex {
@@ -81,5 +73,4 @@ extension Configuration.Member {
         self.init(
             node: NodeID(rawValue: node), incarnation: Incarnation(rawValue: incarnation), isVoter: row.integer(column + 2) != 0)
     }
-
 }

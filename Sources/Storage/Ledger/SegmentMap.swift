@@ -129,10 +129,7 @@ struct SegmentMap: Hashable, Sendable {
 
     /// Throws if the map is not what this program wrote. With a wrong map, an accepted row could go unnoticed because its place is unknown.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> SegmentMap {
-        guard let segmentMap = try stored(path, { () throws(SQLiteError) in try checked(connection) }) else {
-            throw StorageError(.damaged, "\(path): \(damage); \(StorageError.mustNotVote(path))")
-        }
-        return segmentMap
+        try stored(path, else: .ledgerDamaged(path, damage)) { () throws(SQLiteError) in try checked(connection) }
     }
 
     static let damage = "what says where the log's rows lie is not what this program wrote"
@@ -169,7 +166,9 @@ struct SegmentMap: Hashable, Sendable {
             try connection.execute("INSERT INTO log_segments (number, position) VALUES (\(segment.number), \(segment.position))")
         }
         let row = try connection.prepare("INSERT OR REPLACE INTO log_places (id, segment_slots, checksum) VALUES (1, ?1, ?2)")
-        try row.run(with: slots, checksum)
+        try row.bind(slots, at: 1)
+        try row.bind(checksum, at: 2)
+        try row.run()
     }
 
     /// Completes a ledger whose rows a migration has just given their places. A map that can't be right gets no checksum, and is refused when the

@@ -18,17 +18,13 @@ enum StoredStarts {
 
     /// Ascending.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [Boot] {
-        let starts = try stored(path) { () throws(SQLiteError) -> [Boot]? in
+        try stored(path, else: .ledgerDamaged(path, "its starts are not what this program wrote")) { () throws(SQLiteError) in
             try connection.checkedRows("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
                 guard let count = row.count(0), let number = UInt32(exactly: row.integer(1)) else { return nil }
                 let boot = Boot(count: count, number: number)
                 return checksum(boot) == row.unsigned(2) ? boot : nil
             }
         }
-        guard let starts else {
-            throw StorageError(.damaged, "\(path): its starts are not what this program wrote; \(StorageError.mustNotVote(path))")
-        }
-        return starts
     }
 
     /// Adds the row of a ledger that has only counted its boots so far.
@@ -56,15 +52,11 @@ enum StoredPeers {
 
     /// Ascending by node.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [PeerMemory] {
-        let memories = try stored(path) { () throws(SQLiteError) -> [PeerMemory]? in
+        let damage = "what it remembers of its peers is not what this program wrote"
+        return try stored(path, else: .ledgerDamaged(path, damage)) { () throws(SQLiteError) in
             try connection.checkedRows(
                 "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id", memory)
         }
-        guard let memories else {
-            throw StorageError(
-                .damaged, "\(path): what it remembers of its peers is not what this program wrote; \(StorageError.mustNotVote(path))")
-        }
-        return memories
     }
 
     private static func memory(_ row: borrowing Statement) -> PeerMemory? {

@@ -9,7 +9,10 @@ enum SnapshotFile {
         let mode = try changing(path, vfs) { (connection) throws(SQLiteError) in
             let mode = try connection.text("PRAGMA journal_mode = DELETE")
             try connection.execute("PRAGMA synchronous = OFF")
-            try write(group, connection)
+            let transaction = try connection.begin()
+            try GroupRecord.clear(connection)
+            try group.write(connection)
+            try transaction.commit()
             let free = try connection.integer("PRAGMA freelist_count") ?? 0
             let all = try connection.integer("PRAGMA page_count") ?? 0
             // `incremental_vacuum` would search the list of free pages for each page, which takes minutes after a large split. A commit in
@@ -24,8 +27,7 @@ enum SnapshotFile {
     @discardableResult
     static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, vfs: String?) throws(StorageError) -> TableState {
         invariant(witness.incarnation.isWitness, "only a witness skips slots without their rows")
-        var state = TableState(owner: witness.owner, incarnation: witness.incarnation, generation: witness.generation)
-        state.appliedUpTo = slot
+        let state = TableState(owner: witness.owner, incarnation: witness.incarnation, generation: witness.generation, appliedUpTo: slot)
         try changing(path, vfs) { (connection) throws(SQLiteError) in try connection.execute(DatabaseKind.table.creationPragmas) }
         try upgrade(path, vfs)
         try changing(path, vfs) { (connection) throws(SQLiteError) in
@@ -52,13 +54,6 @@ enum SnapshotFile {
             try transaction.commit()
         }
         try medium.fileSystem.sync(path)
-    }
-
-    private static func write(_ group: GroupRecord, _ connection: borrowing Connection) throws(SQLiteError) {
-        let transaction = try connection.begin()
-        try GroupRecord.clear(connection)
-        try group.write(connection)
-        try transaction.commit()
     }
 
     private static func upgrade(_ path: String, _ vfs: String?) throws(StorageError) {

@@ -62,14 +62,14 @@ struct SnapshotFolder: Sendable {
 
     func offer(at slot: Slot) -> SnapshotOffer? { kept.first { $0.slot == slot } }
 
-    /// Makes the closed file at `makingPath` the snapshot at this point; durable on return. Beyond `countMax` it deletes the oldest snapshots, but
+    /// Makes the closed file at `makingPath` the snapshot of this state; durable on return. Beyond `countMax` it deletes the oldest snapshots, but
     /// none that is being read, and not the newest that a quorum has agreed on.
-    mutating func keep(_ point: SnapshotPoint, countMax: Int) throws(StorageError) -> SnapshotOffer {
-        let slot = point.slot
+    mutating func keep(_ state: TableState, countMax: Int) throws(StorageError) -> SnapshotOffer {
+        let slot = state.appliedUpTo
         try fileSystem.sync(makingPath)
         let size = try fileSystem.byteCount(of: makingPath) ?? 0
         let hash = try SnapshotHash.of(makingPath, byteCount: size, fileSystem)
-        let rows = TableHash(slot: slot, value: point.hash, isCopy: point.isCopy)
+        let rows = TableHash(slot: slot, value: state.rowsHash, isCopy: state.isCopy)
         let offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, rows: rows)
         try delete(slot)
         try fileSystem.write(SnapshotLine(offer: offer).bytes, to: hashPath(slot), at: 0)

@@ -82,13 +82,8 @@ extension SnapshotStore {
     private func makeOwn(_ installation: Installation) {
         var copy = expected
         copy.isCopy = true
-        let state: Result<TableState, StorageError>? = desk.perform { [copy] (desk) throws(StorageError) in
-            do throws(StorageError) {
-                return .success(try TableFiles(directory, medium.fileSystem).adopt(desk.folder.adoptingPath, as: copy, medium))
-            } catch {
-                guard error.kind == .full || error.kind == .busy else { throw error }
-                return .failure(error)
-            }
+        let state = desk.attempt { [copy] (desk) throws(StorageError) in
+            try TableFiles(directory, medium.fileSystem).adopt(desk.folder.adoptingPath, as: copy, medium)
         }
         switch state {
         case nil: return

@@ -138,28 +138,23 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         table.makeSnapshot(at: path) { [self] result in
             switch result {
             case .failure(let error): executor.enqueue { [self] in giveUp(error) }
-            case .success(let point):
+            case .success(let state):
                 ledger.perform(
-                    { (file) throws(StorageError) in try file.group(upTo: point.slot) },
-                    then: { [self] group in executor.enqueue { [self] in finish(point, group) } })
+                    { (file) throws(StorageError) in try file.group(upTo: state.appliedUpTo) },
+                    then: { [self] group in executor.enqueue { [self] in finish(state, group) } })
             }
         }
     }
 
-    private func finish(_ point: SnapshotPoint, _ group: GroupRecord) {
-        let outcome: Result<SnapshotOffer, StorageError>? = desk.perform { (desk) throws(StorageError) in
-            do throws(StorageError) {
-                // The table is still the same. Keep the old file, since a transfer may be reading it.
-                if let offer = desk.folder.offer(at: point.slot), try isSound(offer, &desk) {
-                    try desk.folder.clearMaking()
-                    return .success(offer)
-                }
-                try SnapshotFile.finish(desk.folder.makingPath, group, vfs: medium.vfs)
-                return .success(try desk.folder.keep(point, countMax: medium.limits.snapshotsMax))
-            } catch {
-                guard error.kind == .full || error.kind == .busy else { throw error }
-                return .failure(error)
+    private func finish(_ state: TableState, _ group: GroupRecord) {
+        let outcome: Result<SnapshotOffer, StorageError>? = desk.attempt { (desk) throws(StorageError) in
+            // The table is still the same. Keep the old file, since a transfer may be reading it.
+            if let offer = desk.folder.offer(at: state.appliedUpTo), try isSound(offer, &desk) {
+                try desk.folder.clearMaking()
+                return offer
             }
+            try SnapshotFile.finish(desk.folder.makingPath, group, vfs: medium.vfs)
+            return try desk.folder.keep(state, countMax: medium.limits.snapshotsMax)
         }
         switch outcome {
         case nil: return

@@ -24,22 +24,16 @@ enum AbsentKeyRows {
 
     /// Throws if a row is damaged.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> AbsentKeys {
-        let keys = try stored(path) { () throws(SQLiteError) in try Self.rows(connection) }
-        guard let keys else { throw StorageError(.damaged, "\(path): \(damage)") }
-        return keys
+        try stored(path, else: .damaged(path, damage)) { () throws(SQLiteError) in try rows(connection) }
     }
 
     /// Nil if a row is damaged.
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> AbsentKeys? {
-        // A file of an older release has no such table, and may be checked before it is migrated.
-        guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'absent_keys'") == 1 else { return AbsentKeys() }
-        let statement = try connection.prepare("SELECT key_checksum, version, checksum FROM absent_keys")
-        var versions: [UInt64: UInt64] = [:]
-        while try statement.step() {
-            let (key, version) = (statement.unsigned(0), statement.unsigned(1))
-            guard RowChecksum.of(absentKey: key, version: version) == statement.unsigned(2) else { return nil }
-            versions[key] = version
+        guard try connection.hasTable("absent_keys") else { return AbsentKeys() }
+        let rows = try connection.checkedRows("SELECT key_checksum, version, checksum FROM absent_keys") { row in
+            let (key, version) = (row.unsigned(0), row.unsigned(1))
+            return RowChecksum.of(absentKey: key, version: version) == row.unsigned(2) ? (key, version) : nil
         }
-        return AbsentKeys(versions)
+        return rows.map { AbsentKeys(Dictionary($0, uniquingKeysWith: { $1 })) }
     }
 }

@@ -23,7 +23,7 @@ struct BatchSchedule {
     private var share: Int
     /// How many intervals of the start-up period remain. During it nothing counts as quiet and the share is 100%, so that the replayed
     /// entries are not written during elections.
-    private var startIntervals: Int
+    private var startIntervals: Int = 0
     private let limits: StorageLimits
 
     static let intervalsMax = 50
@@ -35,7 +35,6 @@ struct BatchSchedule {
 
     init(node: NodeID, entryCount: Int, byteCount: Int, _ limits: StorageLimits) {
         share = Self.intervalsMax - (Int(node.rawValue) - 1) * 17 % Self.intervalsMax
-        startIntervals = 0
         hasCommands = entryCount > 0
         self.entryCount = entryCount
         self.byteCount = byteCount

@@ -34,12 +34,8 @@ struct ExpiryQueue: Sendable {
     /// When the last row expired that was taken out to be deleted.
     var takenUpTo: UInt64 = 0
 
-    init() {}
-
     /// For a table without rows.
     static let ofNone = ExpiryQueue(loadedUpTo: .last)
-
-    private init(loadedUpTo: ExpiringRow.Place) { self.loadedUpTo = loadedUpTo }
 
     var first: ExpiringRow? { rows.min }
     var needsLoad: Bool { rows.isEmpty && loadedUpTo < .last }

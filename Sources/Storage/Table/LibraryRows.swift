@@ -3,6 +3,8 @@ import ShardState
 
 /// The table's `function_libraries`. There are few, and they seldom change, so all are written at each change.
 enum LibraryRows {
+    static let damage: String = "a function library does not match its checksum"
+
     static func write(_ libraries: [FunctionLibrary], _ connection: borrowing Connection) throws(SQLiteError) {
         try connection.execute("DELETE FROM function_libraries")
         let insert = try connection.prepare("INSERT INTO function_libraries (name, source, functions, checksum) VALUES (?1, ?2, ?3, ?4)")
@@ -19,26 +21,16 @@ enum LibraryRows {
 
     /// Throws if a row is damaged.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> FunctionLibraries {
-        var libraries: [FunctionLibrary] = []
-        let rows = try stored(path) { () throws(SQLiteError) in try Self.rows(connection) }
-        for (library, isSound) in rows {
-            guard let library, isSound else { throw StorageError(.damaged, "\(path): a function library does not match its checksum") }
-            libraries.append(library)
-        }
-        return FunctionLibraries(libraries)
+        FunctionLibraries(try stored(path, else: .damaged(path, damage)) { () throws(SQLiteError) in try rows(connection) })
     }
 
-    /// Nil if the functions can't be read.
-    static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [(library: FunctionLibrary?, isSound: Bool)] {
-        // A file of an older release has no such table, and may be checked before it is migrated.
-        guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'function_libraries'") == 1 else { return [] }
-        let statement = try connection.prepare("SELECT name, source, functions, checksum FROM function_libraries")
-        var rows: [(library: FunctionLibrary?, isSound: Bool)] = []
-        while try statement.step() {
-            let functions = try? FunctionLibrary(bytes: statement.bytes(2)).functions
-            let library = functions.map { FunctionLibrary(name: statement.bytes(0), source: statement.bytes(1), functions: $0) }
-            rows.append((library, library.map { RowChecksum.of($0) == statement.unsigned(3) } ?? false))
+    /// Nil if a row is damaged.
+    static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [FunctionLibrary]? {
+        guard try connection.hasTable("function_libraries") else { return [] }
+        return try connection.checkedRows("SELECT name, source, functions, checksum FROM function_libraries") { row in
+            guard let functions = try? FunctionLibrary(bytes: row.bytes(2)).functions else { return nil }
+            let library = FunctionLibrary(name: row.bytes(0), source: row.bytes(1), functions: functions)
+            return RowChecksum.of(library) == row.unsigned(3) ? library : nil
         }
-        return rows
     }
 }

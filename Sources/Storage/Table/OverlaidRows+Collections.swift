@@ -27,14 +27,14 @@ extension OverlaidRows {
     func element(at place: [UInt8], of collection: UInt64) throws -> [UInt8]? {
         let (layers, isWhole) = elementLayers(of: collection)
         if let change = LayeredElements(layers).change(at: place) { return change }
-        return isWhole ? nil : try stored.element(at: place, of: collection)
+        return isWhole ? nil : try stored.opened().element(at: place, of: collection)
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         let range = memory.ends.narrowed(range, of: collection)
         let (layers, isWhole) = elementLayers(of: collection)
         return try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
-            isWhole ? [] : try stored.elements(in: range, of: collection, limit: limit)
+            isWhole ? [] : try stored.opened().elements(in: range, of: collection, limit: limit)
         }
     }
 

@@ -36,7 +36,7 @@ extension OverlaidRows {
     /// Merges the rows of the file with those in memory.
     private func expiring(after place: ExpiringRow.Place) throws -> [ExpiringRow] {
         let limit = ExpiryQueue.loadMax
-        let page = memory.hidesFile ? [] : try stored.expiring(after: place, limit: limit)
+        let page = memory.hidesFile ? [] : try stored.opened().expiring(after: place, limit: limit)
         let end = page.count < limit ? ExpiringRow.Place.last : page[page.count - 1].place
         var found = Set(page.map(\.place))
         var rows = page

@@ -147,14 +147,14 @@ struct OverlaidRows: Rows {
 
     private func wholeRow(of key: HashedKey) throws(SQLiteError) -> HeldRow? {
         if let row = held(key) { return row }
-        let row = memory.hidesFile ? nil : try stored.wholeRow(of: key.bytes)
+        let row = memory.hidesFile ? nil : try stored.opened().wholeRow(of: key.bytes)
         cache.put(row, at: key)
         return row
     }
 
     func length(of key: [UInt8]) throws -> Int? {
         if held(HashedKey(key)) != nil { return try value(of: key)?.count }
-        guard !memory.hidesFile, let (length, isString) = try stored.length(of: key, at: memory.time) else { return nil }
+        guard !memory.hidesFile, let (length, isString) = try stored.opened().length(of: key, at: memory.time) else { return nil }
         return isString ? length : try value(of: key)?.count
     }
 
@@ -162,7 +162,7 @@ struct OverlaidRows: Rows {
         if let row = held(HashedKey(key)) {
             return existing(row).map { KeyState(modifiedSlot: $0.modifiedSlot, expiresAt: $0.keyExpiresAt, kind: $0.kind) }
         }
-        guard !memory.hidesFile, let row = try stored.row(of: key), !isDue(row.keyExpiresAt, at: memory.time) else { return nil }
+        guard !memory.hidesFile, let row = try stored.opened().row(of: key), !isDue(row.keyExpiresAt, at: memory.time) else { return nil }
         return KeyState(modifiedSlot: row.modifiedSlot, expiresAt: row.keyExpiresAt, kind: row.kind)
     }
 
@@ -257,7 +257,7 @@ struct OverlaidRows: Rows {
         if let row = cache.row(of: key) { return (row.map(StoredRow.init), row?.id) }
         if let change = batched(key) { return (change.row.map(StoredRow.init), change.row?.id) }
         if memory.hidesFile { return (nil, nil) }
-        let row = try stored.row(of: key.bytes)
+        let row = try stored.opened().row(of: key.bytes)
         return (row, row?.id)
     }
 
@@ -277,7 +277,7 @@ struct OverlaidRows: Rows {
         var position = id
         var pageLimit = limit
         while found.count < limit {
-            let page = memory.hidesFile ? [] : try stored.keys(after: position, limit: pageLimit)
+            let page = memory.hidesFile ? [] : try stored.opened().keys(after: position, limit: pageLimit)
             // After a full page the file may have more keys. They come before those in memory that have higher ids.
             let end = page.count < pageLimit ? UInt64.max : page[page.count - 1].id
             // Many of the file's rows may have been deleted since. Larger pages keep a call for few keys from going through them one by one.

@@ -16,7 +16,7 @@ enum Reading {
             guard FileSystem.exists(path) else { return nil }
             if hasLog(path) { return try read(path, .readOnly, kind, body) }
             // A node that has started meanwhile may have changed the file during the read. Then neither a result nor an error means anything.
-            let outcome = outcome { () throws(StorageError) in try read(path, .immutable, kind, body) }
+            let outcome = Swift.Result { () throws(StorageError) in try read(path, .immutable, kind, body) }
             if !hasLog(path) { return try outcome.get() }
         }
         throw StorageError(.busy, "\(path): the node starts and stops too often for it to be read")
@@ -34,9 +34,5 @@ enum Reading {
         }
         let version = try Schema.check(connection, path, kind)
         return version == 0 ? nil : try body(connection)
-    }
-
-    private static func outcome<Result>(_ body: () throws(StorageError) -> Result) -> Swift.Result<Result, StorageError> {
-        do throws(StorageError) { return .success(try body()) } catch { return .failure(error) }
     }
 }

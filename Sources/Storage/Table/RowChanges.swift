@@ -26,7 +26,7 @@ struct RowChange: Sendable {
 struct RowChanges: Sendable {
     private var byKey = KeyMap<RowChange>()
     /// Rows that were made, ascending by id. Some may have been removed again.
-    private(set) var made: [MadeRow] = []
+    private(set) var made: [(id: UInt64, key: [UInt8])] = []
     /// The size of the values in memory. The size of the entries would not do, since a short entry may change a long value.
     var valueBytes: Int { rowBytes + elementBytes }
     private var rowBytes = 0
@@ -47,18 +47,13 @@ struct RowChanges: Sendable {
         self.clearsAllRows = clearsAllRows
     }
 
-    struct MadeRow: Sendable {
-        let id: UInt64
-        let key: [UInt8]
-    }
-
     subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
 
     mutating func put(_ row: HeldRow, at key: HashedKey, writtenID: UInt64?, isNew: Bool) {
         let earlier = byKey.update(RowChange(row: row, writtenID: writtenID), for: key)
         rowBytes += row.value.count - (earlier?.row?.value.count ?? 0)
         if row.expiresAt != nil { hasExpiring = true }
-        if isNew { made.append(MadeRow(id: row.id, key: key.bytes)) }
+        if isNew { made.append((row.id, key.bytes)) }
     }
 
     mutating func remove(_ key: HashedKey, writtenID: UInt64?) {

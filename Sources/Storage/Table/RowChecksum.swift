@@ -62,13 +62,7 @@ package enum RowChecksum {
             try update.run()
         }
         let session = try connection.prepare("UPDATE sessions SET checksum = ?2 WHERE session = ?1")
-        for (record, _) in try SessionRows.rows(connection) {
-            try session.bind(record.id.rawValue, at: 1)
-            try session.bind(of(record), at: 2)
-            try session.run()
-        }
-        let state = try connection.prepare("UPDATE state SET rows_hash = ?1")
-        try state.bind(hash, at: 1)
-        try state.run()
+        for (record, _) in try SessionRows.rows(connection) { try session.run(with: record.id.rawValue, of(record)) }
+        try connection.prepare("UPDATE state SET rows_hash = ?1").run(with: hash)
     }
 }

@@ -52,7 +52,7 @@ struct RowWriter: ~Copyable {
         // Deletes come first. A key that was removed and made again has another id, and the table may hold it only once.
         for id in changes.removedIDs {
             try delete.bind(id, at: 1)
-            try Self.runOnce(delete, id)
+            guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values") }
         }
         for (key, row, isInserted) in changes.upserts {
             if isInserted {
@@ -111,15 +111,7 @@ struct RowWriter: ~Copyable {
             try statement.bind(row.modifiedSlot, at: 3)
             try statement.bind(row.checksum, at: 4)
             try statement.bind(row.id, at: 5)
-            let count = try statement.runCounting()
-            statement.reset()
-            return count == 1
+            return try statement.runCounting() == 1
         }
-    }
-
-    private static func runOnce(_ statement: borrowing Statement, _ id: UInt64) throws(SQLiteError) {
-        let count = try statement.runCounting()
-        statement.reset()
-        guard count == 1 else { throw .missingRow(id: id, of: "key_values") }
     }
 }

@@ -42,15 +42,11 @@ struct SessionRows: ~Copyable {
     }
 
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [(record: SessionRecord, checksum: UInt64)] {
-        let statement = try connection.prepare(
-            "SELECT session, time_to_live, last_stamp, answered_below, results, checksum FROM sessions")
-        var rows: [(record: SessionRecord, checksum: UInt64)] = []
-        while try statement.step() {
+        try connection.rows("SELECT session, time_to_live, last_stamp, answered_below, results, checksum FROM sessions") { row in
             let record = SessionRecord(
-                id: SessionID(rawValue: statement.unsigned(0)), timeToLive: statement.unsigned(1), lastStamp: statement.unsigned(2),
-                answeredBelow: statement.unsigned(3), results: statement.bytes(4))
-            rows.append((record, statement.unsigned(5)))
+                id: SessionID(rawValue: row.unsigned(0)), timeToLive: row.unsigned(1), lastStamp: row.unsigned(2),
+                answeredBelow: row.unsigned(3), results: row.bytes(4))
+            return (record, row.unsigned(5))
         }
-        return rows
     }
 }

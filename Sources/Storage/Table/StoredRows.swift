@@ -63,7 +63,8 @@ final class StoredRows {
         try reader?.end.run()
     }
 
-    private func opened() throws(SQLiteError) -> RowReader {
+    /// The reader for one look-up.
+    func opened() throws(SQLiteError) -> RowReader {
         if let reader, hasBegun || !isReading { return reader }
         let reader = if let reader { reader } else { try RowReader(path: path, isMapped: isMapped, cacheBytes: cacheBytes, vfs: vfs) }
         if let state = closedAt.take() { try reader.check(isAtLeast: state) }
@@ -74,34 +75,10 @@ final class StoredRows {
         }
         return reader
     }
-
-    func row(of key: [UInt8]) throws(SQLiteError) -> StoredRow? { try opened().row(of: key) }
-
-    func wholeRow(of key: [UInt8]) throws(SQLiteError) -> HeldRow? { try opened().wholeRow(of: key) }
-
-    func length(of key: [UInt8], at time: UInt64) throws(SQLiteError) -> (length: Int, isString: Bool)? {
-        try opened().length(of: key, at: time)
-    }
-
-    func element(at place: [UInt8], of collection: UInt64) throws(SQLiteError) -> [UInt8]? {
-        try opened().element(at: place, of: collection)
-    }
-
-    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws(SQLiteError) -> [Element] {
-        try opened().elements(in: range, of: collection, limit: limit)
-    }
-
-    func expiring(after place: ExpiringRow.Place, limit: Int) throws(SQLiteError) -> [ExpiringRow] {
-        try opened().expiring(after: place, limit: limit)
-    }
-
-    func keys(after id: UInt64, limit: Int) throws(SQLiteError) -> [(id: UInt64, key: [UInt8])] {
-        try opened().keys(after: id, limit: limit)
-    }
 }
 
 /// The connection of `StoredRows`, with its statements.
-private final class RowReader {
+final class RowReader {
     let connection: Connection
     let begin: Statement
     let end: Statement

@@ -1,4 +1,3 @@
-import Paxos
 import SQLite
 
 /// A snapshot that is being copied. The source is the table's own connection, so that commits can happen between two steps.
@@ -22,22 +21,6 @@ struct TableBackup: ~Copyable {
     borrowing func step() throws(SQLiteError) -> Bool { try backup.step(pages: Self.pagesPerStep) }
 }
 
-/// The state of the table that a snapshot holds.
-struct SnapshotPoint: Hashable, Sendable {
-    let slot: Slot
-    let stamp: Stamp
-    /// The hash of the table's rows.
-    let hash: UInt64
-    let isCopy: Bool
-
-    init(_ state: TableState) {
-        slot = state.appliedUpTo
-        stamp = state.stamp
-        hash = state.rowsHash
-        isCopy = state.isCopy
-    }
-}
-
 extension TableFile {
     /// Call it outside of any transaction: SQLite does not copy while its own connection writes.
     mutating func beginBackup(to path: String, vfs: String?) throws(StorageError) {
@@ -45,12 +28,12 @@ extension TableFile {
         backup = try stored(path) { () throws(SQLiteError) in try TableBackup(of: connection, to: path, vfs: vfs) }
     }
 
-    /// Returns nil while there is more to copy.
-    mutating func stepBackup(to path: String) throws(StorageError) -> SnapshotPoint? {
+    /// Returns the state of the table that the snapshot holds, or nil while there is more to copy.
+    mutating func stepBackup(to path: String) throws(StorageError) -> TableState? {
         let isDone = try stored(path) { () throws(SQLiteError) in try backup?.step() }
         guard let isDone else { throw StorageError(.busy, "\(path): the table has become another one meanwhile") }
         guard isDone else { return nil }
         backup = nil
-        return SnapshotPoint(state)
+        return state
     }
 }

@@ -30,32 +30,27 @@ enum TableCheck {
         if others != state.others { problems.append("its databases have '\(others)' keys, and its state says '\(state.others)'") }
         if largest > state.largestID { problems.append("its largest id is \(largest), and its state says \(state.largestID)") }
         if problems.isEmpty, hash != state.rowsHash { problems.append("its rows' hash is not what its state says") }
-        let sessions = try stored(path) { () throws(SQLiteError) in try SessionRows.rows(connection) }
-        for (record, checksum) in sessions where RowChecksum.of(record) != checksum {
-            problems.append("the row of session \(record.id) does not match its checksum")
+        try stored(path) { () throws(SQLiteError) in
+            for (record, checksum) in try SessionRows.rows(connection) where RowChecksum.of(record) != checksum {
+                problems.append("the row of session \(record.id) does not match its checksum")
+            }
+            if try AbsentKeyRows.rows(connection) == nil { problems.append(AbsentKeyRows.damage) }
+            if try LibraryRows.rows(connection) == nil { problems.append(LibraryRows.damage) }
+            if try TransferRows.rows(connection) == nil { problems.append(TransferRows.damage) }
         }
-        let absentKeys = try stored(path) { () throws(SQLiteError) in try AbsentKeyRows.rows(connection) }
-        if absentKeys == nil { problems.append(AbsentKeyRows.damage) }
-        let libraries = try stored(path) { () throws(SQLiteError) in try LibraryRows.rows(connection) }
-        if libraries.contains(where: { !$0.isSound }) { problems.append("a function library does not match its checksum") }
-        let transfers = try stored(path) { () throws(SQLiteError) in try TransferRows.rows(connection) }
-        if transfers.contains(where: { $0 == nil }) { problems.append("the row of a transfer of keys does not match its checksum") }
         return problems
     }
 
     /// The elements of each collection have to be those whose checksums its key's row sums up.
     private static func elementProblems(of connection: borrowing Connection) throws(SQLiteError) -> [String] {
-        // A file of an older release has none, and may be checked before it is migrated.
-        guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'elements'") == 1 else { return [] }
+        guard try connection.hasTable("elements") else { return [] }
         var missing: [UInt64: UInt64] = [:]
         let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")
         while try rows.step() {
             // Which kind it is makes no difference here.
             if let collection = Collection(kind: .set, bytes: rows.bytes(0)) { missing[collection.id] = collection.hash }
         }
-        let removed = try connection.prepare("SELECT collection FROM removed_collections")
-        var isRemoved: Set<UInt64> = []
-        while try removed.step() { isRemoved.insert(removed.unsigned(0)) }
+        let isRemoved = Set(try connection.rows("SELECT collection FROM removed_collections") { $0.unsigned(0) })
         var problems: [String] = []
         let elements = try connection.prepare("SELECT collection, place, value, checksum FROM elements")
         while try elements.step(), problems.count < 3 {

@@ -34,8 +34,7 @@ struct TableFiles: Sendable {
         _ path: String, as expected: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
     ) throws(StorageError) -> TableState {
         let generation = try nextGeneration(above: expected.generation)
-        var state = TableState(owner: expected.owner, incarnation: expected.incarnation, generation: generation)
-        state.isCopy = expected.isCopy
+        let state = TableState(owner: expected.owner, incarnation: expected.incarnation, generation: generation, isCopy: expected.isCopy)
         try SnapshotFile.adopt(path, as: state, forgetsSessions: forgetsSessions, medium)
         try fileSystem.rename(path, to: ReplicaDirectory.tablePath(directory, generation: generation))
         try fileSystem.syncDirectory(directory)

@@ -20,42 +20,10 @@ struct TableState: Hashable {
     /// The log's time at `appliedUpTo`, in milliseconds since 1970.
     var time: UInt64 = 0
 
-    init(owner: ReplicaOwner, incarnation: Incarnation, generation: UInt64) {
-        self.owner = owner
-        self.incarnation = incarnation
-        self.generation = generation
-    }
-
     /// Nil if the file has no such row yet, because nothing was ever applied to it.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> TableState? {
-        let (row, numbers, hash, stamp): ([String], [UInt64], UInt64, UInt64) = try stored(path) { () throws(SQLiteError) in
-            let statement = try connection.prepare(
-                """
-                SELECT cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id, rows_hash,
-                    stamp
-                FROM state
-                """)
-            guard try statement.step() else { return ([], [], 0, 0) }
-            return (
-                (0..<6).map { statement.text($0) }, (6..<10).compactMap { statement.count($0) }, statement.unsigned(10),
-                statement.unsigned(11)
-            )
-        }
-        guard !row.isEmpty else { return nil }
-        // Each key has an id of its own, so there are at least as many ids as keys.
-        guard let node = UInt16(row[2]), let shard = UInt32(row[4]), let incarnation = UInt64(row[5], radix: 16),
-            numbers.count == 4, numbers[2] <= numbers[3]
-        else {
-            throw StorageError(.damaged, "\(path): the state row is not what this program writes")
-        }
-        let owner = ReplicaOwner(
-            cluster: row[0], nodeName: row[1], node: NodeID(rawValue: node), shardName: row[3], shard: ShardID(rawValue: shard))
-        var state = TableState(owner: owner, incarnation: Incarnation(rawValue: incarnation), generation: numbers[0])
-        state.appliedUpTo = Slot(numbers[1])
-        state.keyCount = numbers[2]
-        state.largestID = numbers[3]
-        state.rowsHash = hash
-        state.stamp = Stamp(rawValue: stamp)
+        guard let found = try stored(path, { () throws(SQLiteError) in try row(connection) }) else { return nil }
+        guard var state = found else { throw .damaged(path, "the state row is not what this program writes") }
         (state.isCopy, state.time) = try stored(path) { () throws(SQLiteError) in
             (try newer("is_copy", in: connection) == 1, UInt64(bitPattern: try newer("time", in: connection)))
         }
@@ -63,10 +31,27 @@ struct TableState: Hashable {
             try has("other_databases", connection) ? connection.text("SELECT other_databases FROM state") ?? "" : ""
         }
         guard let others = OtherDatabases(others) else {
-            throw StorageError(.damaged, "\(path): the state row does not say how many keys each database has")
+            throw .damaged(path, "the state row does not say how many keys each database has")
         }
         state.others = others
         return state
+    }
+
+    /// The columns that every release has. Nil if there is no row. The inner value is nil if the row holds values that no version writes.
+    private static func row(_ connection: borrowing Connection) throws(SQLiteError) -> TableState?? {
+        let row = try connection.prepare(
+            """
+            SELECT cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id, rows_hash, stamp
+            FROM state
+            """)
+        guard try row.step() else { return nil }
+        // Each key has an id of its own, so there are at least as many ids as keys.
+        guard let owner = ReplicaOwner(row), let incarnation = UInt64(row.text(5), radix: 16), let generation = row.count(6),
+            let slot = row.count(7), let keyCount = row.count(8), let largestID = row.count(9), keyCount <= largestID
+        else { return .some(nil) }
+        return TableState(
+            owner: owner, incarnation: Incarnation(rawValue: incarnation), generation: generation, appliedUpTo: Slot(slot),
+            keyCount: keyCount, largestID: largestID, rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)))
     }
 
     /// A snapshot of an older release lacks the column, and is read without an upgrade. Its value is 0 then.
@@ -87,9 +72,7 @@ struct TableState: Hashable {
             VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, 0, 0, 0)
             """)
         try owner.bind(to: statement)
-        try statement.bind(incarnation.description, at: 6)
-        try statement.bind(generation, at: 7)
-        try statement.run()
+        try statement.run(with: incarnation.description, generation, from: 6)
     }
 
     /// Replaces the owner in the row. The table of another replica or of another incarnation becomes this one's.
@@ -100,10 +83,7 @@ struct TableState: Hashable {
                 cluster = ?1, node = ?2, node_id = ?3, shard = ?4, shard_id = ?5, incarnation = ?6, generation = ?7, is_copy = ?8
             """)
         try owner.bind(to: statement)
-        try statement.bind(incarnation.description, at: 6)
-        try statement.bind(generation, at: 7)
-        try statement.bind(Int64(isCopy ? 1 : 0), at: 8)
-        try statement.run()
+        try statement.run(with: incarnation.description, generation, Int64(isCopy ? 1 : 0), from: 6)
     }
 
     static let update = """

@@ -6,7 +6,7 @@ import SQLite
 extension TableStore {
     /// Copies the table, with everything applied by now, to `path`, which is free. It copies in steps, with other work between them. If the disk is
     /// full, or a lock persists, `then` gets an error. That ends the copy and nothing else.
-    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<SnapshotPoint, StorageError>) -> Void) {
+    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableState, StorageError>) -> Void) {
         flush { [writer] in writer.stepSnapshot(at: path, begins: true, then) }
     }
 

@@ -107,10 +107,7 @@ package final class TableStore: TablePort, Sendable {
     /// Calls `then` on the writer's executor, once everything that was applied before is in the file.
     func flush(then: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
-            runWithFollowUp { (table) throws(StorageError) in
-                table.flush(then: then)
-                return TableFollowUp()
-            }
+            runWithFollowUp { (table, _) throws(StorageError) in table.flush(then: then) }
         }
     }
 
@@ -126,27 +123,20 @@ package final class TableStore: TablePort, Sendable {
 
     /// Call it on the executor. Work that comes while nothing can be applied has to wait, because everything is answered in order.
     func take(_ works: [TableWork]) {
-        runWithFollowUp { (table) throws(StorageError) in
-            var after = TableFollowUp()
-            try perform(works, &table, &after)
-            return after
-        }
+        runWithFollowUp { (table, after) throws(StorageError) in try perform(works, &table, &after) }
     }
 
     /// Call it on the executor. It continues with the work that had to wait.
     func takeBacklog() {
         guard !table.isClosing else { return }
-        runWithFollowUp { (table) throws(StorageError) in
-            var after = TableFollowUp()
-            try perform(table.takeBacklog(), &table, &after)
-            return after
-        }
+        runWithFollowUp { (table, after) throws(StorageError) in try perform(table.takeBacklog(), &table, &after) }
     }
 
     /// Runs `body`, and then its follow-up work. The handlers that it calls may enqueue more work at once.
-    private func runWithFollowUp(_ body: (inout AppliedTable) throws(StorageError) -> TableFollowUp) {
+    private func runWithFollowUp(_ body: (inout AppliedTable, inout TableFollowUp) throws(StorageError) -> Void) {
         let after = table.perform { (table) throws(StorageError) in
-            var after = try body(&table)
+            var after = TableFollowUp()
+            try body(&table, &after)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
             after.batch = table.dueBatch()
             // The batch does not count any more, so memory has room again.
@@ -165,20 +155,15 @@ package final class TableStore: TablePort, Sendable {
     }
 
     private func batchIsWritten() {
-        runWithFollowUp { (table) throws(StorageError) in
+        runWithFollowUp { (table, after) throws(StorageError) in
             table.batchIsWritten()
-            var after = TableFollowUp()
             try perform(table.takeBacklog(), &table, &after)
-            return after
         }
     }
 
     private func runInterval() {
         executor.enqueue(after: Self.writeInterval) { [weak self] in
-            self?.runWithFollowUp { (table) throws(StorageError) in
-                table.intervalHasPassed()
-                return TableFollowUp()
-            }
+            self?.runWithFollowUp { (table, _) throws(StorageError) in table.intervalHasPassed() }
         }
     }
 

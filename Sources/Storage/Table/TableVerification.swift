@@ -9,27 +9,16 @@ package enum TableVerification {
         do throws(StorageError) {
             let ledgerPath = ReplicaDirectory.ledgerPath(directory)
             let ledger = try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) in
-                try owner(connection, ledgerPath)
+                (try Identity.read(connection, ledgerPath), try Acceptor.read(connection, ledgerPath))
             }
-            guard let ledger, let (identity, acceptor) = ledger else { return [] }
+            guard case (let identity?, let acceptor?)? = ledger else { return [] }
             let path = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
-            guard FileSystem.exists(path) else { return missing(path, acceptor) }
-            return findings(path, identity, acceptor)
+            if FileSystem.exists(path) { return findings(path, identity, acceptor) }
+            if acceptor.chosenUpTo == .none { return [Finding(.sound, path, "nothing has been applied yet")] }
+            return [Finding(.repairable, path, "missing: the next start makes it again")]
         } catch {
             return []
         }
-    }
-
-    private static func owner(
-        _ connection: borrowing Connection, _ path: String
-    ) throws(StorageError) -> (identity: Identity, acceptor: Acceptor)? {
-        guard let identity = try Identity.read(connection, path), let acceptor = try Acceptor.read(connection, path) else { return nil }
-        return (identity, acceptor)
-    }
-
-    private static func missing(_ path: String, _ acceptor: Acceptor) -> [Finding] {
-        if acceptor.chosenUpTo == .none { return [Finding(.sound, path, "nothing has been applied yet")] }
-        return [Finding(.repairable, path, "missing: the next start makes it again")]
     }
 
     private static func findings(_ path: String, _ identity: Identity, _ acceptor: Acceptor) -> [Finding] {

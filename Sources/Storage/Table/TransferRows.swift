@@ -3,6 +3,8 @@ import ShardState
 
 /// The table's `key_transfers`. There are few, and all are written at each change.
 enum TransferRows {
+    static let damage: String = "the row of a transfer of keys does not match its checksum"
+
     static func write(_ transfers: [KeyTransfer], _ connection: borrowing Connection) throws(SQLiteError) {
         try connection.execute("DELETE FROM key_transfers")
         let insert = try connection.prepare(
@@ -17,10 +19,8 @@ enum TransferRows {
             try insert.bind(transfer.slotsBefore, at: 6)
             try insert.bind(RowChecksum.of(transfer), at: 7)
             try insert.binding(transfer.keys.lower, at: 2) { () throws(SQLiteError) in
-                guard let upper = transfer.keys.upper else {
-                    try insert.bind(UInt64?.none, at: 3)
-                    return try insert.run()
-                }
+                // A parameter that is not bound is NULL.
+                guard let upper = transfer.keys.upper else { return try insert.run() }
                 try insert.binding(upper, at: 3) { () throws(SQLiteError) in try insert.run() }
             }
         }
@@ -28,30 +28,19 @@ enum TransferRows {
 
     /// Throws if a row is damaged.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> KeyTransfers {
-        let rows = try stored(path) { () throws(SQLiteError) in try Self.rows(connection) }
-        let transfers = rows.compactMap(\.self)
-        guard transfers.count == rows.count else {
-            throw StorageError(.damaged, "\(path): the row of a transfer of keys does not match its checksum")
-        }
-        return KeyTransfers(transfers)
+        KeyTransfers(try stored(path, else: .damaged(path, damage)) { () throws(SQLiteError) in try rows(connection) })
     }
 
-    /// Nil for a damaged row.
-    static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [KeyTransfer?] {
-        // A file of an older release has no such table, and may be checked before it is migrated.
-        guard try connection.integer("SELECT count(*) FROM sqlite_master WHERE name = 'key_transfers'") == 1 else { return [] }
-        let statement = try connection.prepare(
-            "SELECT receiver, first_key, end_key, stage, attempt, slots_before, checksum, end_key IS NULL FROM key_transfers")
-        var rows: [KeyTransfer?] = []
-        while try statement.step() {
-            let keys = KeyBounds(lower: statement.bytes(1), upper: statement.integer(7) == 1 ? nil : statement.bytes(2))
-            let transfer = KeyTransfer.Stage(rawValue: UInt8(clamping: statement.integer(3))).map { stage in
-                KeyTransfer(
-                    receiver: UInt32(exactly: statement.integer(0)), keys: keys, attempt: statement.unsigned(4), stage: stage,
-                    slotsBefore: statement.unsigned(5))
-            }
-            rows.append(transfer.flatMap { RowChecksum.of($0) == statement.unsigned(6) ? $0 : nil })
+    /// Nil if a row is damaged.
+    static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [KeyTransfer]? {
+        guard try connection.hasTable("key_transfers") else { return [] }
+        let select = "SELECT receiver, first_key, end_key, stage, attempt, slots_before, checksum FROM key_transfers"
+        return try connection.checkedRows(select) { row in
+            guard let stage = KeyTransfer.Stage(rawValue: UInt8(clamping: row.integer(3))) else { return nil }
+            let keys = KeyBounds(lower: row.bytes(1), upper: row.isNull(2) ? nil : row.bytes(2))
+            let transfer = KeyTransfer(
+                receiver: UInt32(exactly: row.integer(0)), keys: keys, attempt: row.unsigned(4), stage: stage, slotsBefore: row.unsigned(5))
+            return RowChecksum.of(transfer) == row.unsigned(6) ? transfer : nil
         }
-        return rows
     }
 }
