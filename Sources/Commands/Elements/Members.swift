@@ -39,6 +39,18 @@ extension ReadableRows {
     /// The element of a member, also of a field that is due.
     func member(_ name: Bytes, of collection: Collection) throws -> Element? { try wholeElement(MemberSubkey.of(name), of: collection) }
 
+    /// The element of the range that has `index` others before it. It reads all of those.
+    func element(atIndex index: UInt64, in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstLimit) throws
+        -> Element?
+    {
+        var (rest, found) = (index, Element?.none)
+        try forEachElement(in: range, of: collection, expected: expected) {
+            if rest == 0 { found = $0 } else { rest -= 1 }
+            return found == nil
+        }
+        return found
+    }
+
     /// Up to `limit` elements, which is at least 1. Unlike `elements`, it reads them in pages.
     func allElements(in range: ElementRange, of collection: Collection, limit: Int = .max) throws -> [Element] {
         var all: [Element] = []

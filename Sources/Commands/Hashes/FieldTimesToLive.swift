@@ -137,7 +137,6 @@ struct HashGetAndExpire: WriteOperation {
 
 /// Sets fields with a TTL. Returns 0 if the condition does not hold, and otherwise 1.
 struct HashSetWithTTL: WriteOperation {
-
     var key: Key = []
     var timeToLive: TimeToLive = .unlimited
     var condition: ExistenceCondition = .always

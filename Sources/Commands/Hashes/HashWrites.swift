@@ -169,7 +169,7 @@ extension Rows {
     }
 }
 
-extension [Bytes] {
+extension Array {
     /// Leaves out a last item without a partner.
-    var inPairs: some Sequence<(Bytes, Bytes)> { stride(from: 0, to: count - 1, by: 2).lazy.map { (self[$0], self[$0 + 1]) } }
+    var inPairs: some Sequence<(Element, Element)> { stride(from: 0, to: count - 1, by: 2).lazy.map { (self[$0], self[$0 + 1]) } }
 }

@@ -107,13 +107,6 @@ extension ReadableRows {
             if let found = try wholeElement(subkey, of: list) { return found }
         }
         let end: ListEnd = index > count / 2 ? .right : .left
-        var rest = end == .right ? count - 1 - index : index
-        var found: Element?
-        try forEachListElement(from: end, of: list) { element in
-            if rest == 0 { found = element }
-            rest -= 1
-            return found == nil
-        }
-        return found
+        return try element(atIndex: UInt64(end == .right ? count - 1 - index : index), in: positions.range(from: end), of: list)
     }
 }

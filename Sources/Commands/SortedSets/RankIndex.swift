@@ -157,15 +157,7 @@ enum RankIndex {
             }
             if let last { start = entry(atBoundary: last.subkey) }
         }
-        var found: Bytes?
-        try rows.forEachElement(in: subkeys(from: start, to: nil), of: collection, expected: Int(clamping: rest) + 1) { element in
-            guard rest == 0 else {
-                rest -= 1
-                return true
-            }
-            found = entry(at: element.subkey)
-            return false
-        }
-        return found
+        let found = try rows.element(atIndex: rest, in: subkeys(from: start, to: nil), of: collection, expected: Int(clamping: rest) + 1)
+        return found.map { entry(at: $0.subkey) }
     }
 }

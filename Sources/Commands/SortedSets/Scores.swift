@@ -37,14 +37,9 @@ extension Reply {
     }
 }
 
-extension [Bytes?] {
-    /// Splits members and scores that alternate.
-    var pairs: [(member: Bytes?, score: Bytes?)] { stride(from: 0, to: count - 1, by: 2).map { (self[$0], self[$0 + 1]) } }
-}
-
 /// The outcome of the last two has members and scores, alternating.
 extension ReplyForm {
     static let score: ReplyForm = .value { .score($0) }
     static let scored: ReplyForm = .values { .pairs(Reply.membersAndScores($0)) }
-    static let withoutScores: ReplyForm = .values { .strings($0.pairs.map(\.member)) }
+    static let withoutScores: ReplyForm = .values { .strings($0.inPairs.map(\.0)) }
 }

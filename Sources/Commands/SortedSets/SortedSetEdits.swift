@@ -165,7 +165,7 @@ struct SortedSetPop: WriteOperation {
         guard next < request.count, request.isWord(next, "MIN") || request.isWord(next, "MAX") else { throw .syntax }
         let pop = SortedSetPop(keys: keys, takesHighest: request.isWord(next, "MAX"), count: try request.popCount(at: next + 1))
         let form = ReplyForm.popped(from: keys) { name, values in
-            .array([.bulk(name), .array(values.pairs.map { .array([.string($0.member), .score($0.score)]) })])
+            .array([.bulk(name), .array(values.inPairs.map { .array([.string($0), .score($1)]) })])
         }
         return (.write(pop, form), keys)
     }
@@ -197,7 +197,7 @@ struct SortedSetPop: WriteOperation {
 
     func undoing(_ outcome: Outcome) -> (any WriteOperation)? {
         guard let popped = Popped(outcome, from: keys) else { return nil }
-        let members = popped.values.pairs.map { ScoredMember(member: $0.member ?? [], score: Score(answered: $0.score) ?? Score(0)) }
+        let members = popped.values.inPairs.map { ScoredMember(member: $0 ?? [], score: Score(answered: $1) ?? Score(0)) }
         return SortedSetAdd(key: keys[popped.keyIndex], options: .onlyNew, members: members)
     }
 }

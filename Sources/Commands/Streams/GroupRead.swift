@@ -18,9 +18,7 @@ package struct GroupRead: WriteOperation {
         "Returns entries that no consumer of the group has had."
     ) {
         let options = try StreamReadOptions($0, isForGroup: true)
-        let read = GroupRead(
-            keys: options.keys, count: options.count, skipsAcknowledgement: options.skipsAcknowledgement, ids: options.ids,
-            group: options.group, consumer: options.consumer)
+        let read = options.read
         let command = ParsedCommand.write(read, .entries(byStream: read.keys))
         // Pending entries need no waiting.
         return read.readsPending ? command : options.blocking(command, for: .groupEntries(read.group))

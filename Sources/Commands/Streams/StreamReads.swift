@@ -56,7 +56,7 @@ package struct StreamRead: ReadOperation {
         "Returns the entries behind an ID, and waits for them where it is told to."
     ) {
         let options = try StreamReadOptions($0, isForGroup: false)
-        let read = StreamRead(keys: options.keys, count: options.count, ids: options.ids)
+        let read = StreamRead(keys: options.read.keys, count: options.read.count, ids: options.read.ids)
         return options.blocking(.read(read, .entries(byStream: read.keys)), for: .entries(read.ids))
     }
 
@@ -104,12 +104,8 @@ extension ReadableRows {
 struct StreamReadOptions {
     private static let repetitionsMax: Int = 16
 
-    private(set) var keys: [Key] = []
-    private(set) var ids: [StreamID] = []
-    private(set) var count: Int64?
-    private(set) var group: Bytes = []
-    private(set) var consumer: Bytes = []
-    private(set) var skipsAcknowledgement: Bool = false
+    /// `XREAD` has only the keys, the count and the IDs.
+    private(set) var read: GroupRead = GroupRead()
     private var timeoutMilliseconds: Int64?
 
     init(_ request: CommandRequest, isForGroup: Bool) throws(RequestError) {
@@ -118,14 +114,14 @@ struct StreamReadOptions {
             switch request.word(try options.next()) {
             case "COUNT":
                 let number = try options.integer()
-                count = number > 0 ? number : nil
+                read.count = number > 0 ? number : nil
             case "BLOCK":
                 let span = try request.integer(try options.next(), from: .min, else: "ERR timeout is not an integer or out of range")
                 guard span >= 0 else { throw RequestError("ERR timeout is negative") }
                 timeoutMilliseconds = span
             case "GROUP" where isForGroup && options.remainingCount >= 2:
-                (group, consumer, hasGroup) = (try options.value(), try options.value(), true)
-            case "NOACK" where isForGroup: skipsAcknowledgement = true
+                (read.group, read.consumer, hasGroup) = (try options.value(), try options.value(), true)
+            case "NOACK" where isForGroup: read.skipsAcknowledgement = true
             default: throw .syntax
             }
         }
@@ -135,12 +131,13 @@ struct StreamReadOptions {
         }
         guard hasGroup == isForGroup else { throw RequestError("ERR Missing GROUP option for XREADGROUP") }
         let firstID = (options.index + request.count) / 2
-        keys = try request.keys(options.index..<firstID)
+        let keys = try request.keys(options.index..<firstID)
         // Each mention of a stream has an answer of its own, so a short request could ask for any amount of memory.
         guard keys.count <= Self.repetitionsMax || keys.count - Set(keys).count <= Self.repetitionsMax else {
             throw RequestError("ERR the list of streams repeats keys more than \(Self.repetitionsMax) times: name each stream once")
         }
-        for index in firstID..<request.count { ids.append(try Self.id(request.arguments.text(index), isForGroup: isForGroup)) }
+        read.keys = keys
+        for index in firstID..<request.count { read.ids.append(try Self.id(request.arguments.text(index), isForGroup: isForGroup)) }
     }
 
     private static func id(_ text: String, isForGroup: Bool) throws(RequestError) -> StreamID {
@@ -159,7 +156,7 @@ struct StreamReadOptions {
 
     /// Makes the command wait if the request has `BLOCK`.
     func blocking(_ command: ParsedCommand, for awaited: Blocking.Awaited) -> ParsedCommand {
-        timeoutMilliseconds.map { .blocking(command, Blocking(keys: keys, awaited: awaited, timeoutMilliseconds: $0)) } ?? command
+        timeoutMilliseconds.map { .blocking(command, Blocking(keys: read.keys, awaited: awaited, timeoutMilliseconds: $0)) } ?? command
     }
 }
 

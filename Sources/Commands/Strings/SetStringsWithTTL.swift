@@ -25,7 +25,6 @@ enum ExistenceCondition: UInt8 {
 
 /// Sets all pairs with one TTL, or none of them.
 struct SetStringsWithTTL: WriteOperation {
-
     var pairs: [SetStrings.Pair] = []
     var condition: ExistenceCondition = .always
     var timeToLive: TimeToLive = .unlimited
