@@ -18,17 +18,11 @@ struct PendingRing<Element> {
         return number
     }
 
-    subscript(number: UInt64) -> Element? {
-        get { number >= base && number < next ? elements[Int(number - base)] : nil }
-        set {
-            guard number >= base, number < next else { return }
-            elements[Int(number - base)] = newValue
-        }
-    }
+    subscript(number: UInt64) -> Element? { number >= base && number < next ? elements[Int(number - base)] : nil }
 
     mutating func remove(_ number: UInt64) -> Element? {
         guard let element = self[number] else { return nil }
-        self[number] = nil
+        elements[Int(number - base)] = nil
         while let first = elements.first, first == nil {
             elements.removeFirst()
             base += 1

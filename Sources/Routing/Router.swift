@@ -112,14 +112,11 @@ package final class Router: CommandService {
     }
 
     package func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? {
-        var first: (key: [UInt8], ordinal: Int)?
-        for key in keys {
+        guard let firstKey = keys.first else { return nil }
+        guard let first = cluster.ordinal(owning: firstKey) else { return noShard(firstKey) }
+        for key in keys.dropFirst() {
             guard let ordinal = cluster.ordinal(owning: key) else { return noShard(key) }
-            guard let first else {
-                first = (key, ordinal)
-                continue
-            }
-            if ordinal != first.ordinal { return crossShard(first.key, first.ordinal, key, ordinal) }
+            if ordinal != first { return crossShard(firstKey, first, key, ordinal) }
         }
         return nil
     }

@@ -13,10 +13,8 @@ struct SplitCommand {
         let positions: [Int]
     }
 
-    enum Kind { case values, sum }
-
     let parts: [Part]
-    let kind: Kind
+    private let answersEachKey: Bool
     let isMutation: Bool
     private let keyCount: Int
 
@@ -28,7 +26,7 @@ struct SplitCommand {
             return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
                 ?? command
         }
-        kind = type(of: operation).answersEachKey ? .values : .sum
+        answersEachKey = type(of: operation).answersEachKey
         isMutation = operation is any WriteOperation
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
@@ -38,12 +36,7 @@ struct SplitCommand {
     }
 
     /// Merges the answers of all parts, which come in the order of `parts`.
-    func merged(_ replies: [ServiceReply]) -> ServiceReply {
-        switch kind {
-        case .values: mergedValues(replies)
-        case .sum: mergedSum(replies)
-        }
-    }
+    func merged(_ replies: [ServiceReply]) -> ServiceReply { answersEachKey ? mergedValues(replies) : mergedSum(replies) }
 
     private func mergedValues(_ replies: [ServiceReply]) -> ServiceReply {
         var whole = [[UInt8]?](repeating: nil, count: keyCount)

@@ -51,12 +51,7 @@ package enum LoadedLibrary: Sendable {
             name = word.dropFirst(5)
         }
         guard let name else { throw RequestError("ERR Library name was not given") }
-        let isValid =
-            !name.isEmpty
-            && name.utf8.allSatisfy {
-                $0 == UInt8(ascii: "_") || Character(UnicodeScalar($0)).isLetter || Character(UnicodeScalar($0)).isNumber
-            }
-        guard isValid, name.utf8.allSatisfy({ $0 < 128 }) else {
+        guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0 == "_" || $0.isLetter || $0.isNumber) }) else {
             throw RequestError(
                 "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
         }
@@ -66,18 +61,16 @@ package enum LoadedLibrary: Sendable {
 
 /// A library reaches no keys while it is loaded.
 private final class LoadingCaller: ScriptCaller {
-    private let thread: any ScriptThread
+    private let engine: ScriptEngine
     private let endsAt: NIODeadline
-    private let write: @Sendable (String) -> Void
 
     init(_ engine: ScriptEngine) {
-        thread = engine.thread
-        endsAt = thread.now + .nanoseconds(engine.timeMax.nanoseconds)
-        write = engine.log
+        self.engine = engine
+        endsAt = engine.thread.now + .nanoseconds(engine.timeMax.nanoseconds)
     }
 
-    var shouldStop: Bool { thread.now > endsAt }
+    var shouldStop: Bool { engine.thread.now > endsAt }
     func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8] { Array("-ERR no command can be called here\r\n".utf8) }
     func mayCall(_ arguments: [[UInt8]]) -> CallPermission { .denied }
-    func log(level: Int, _ text: String) { write("function library: \(text)") }
+    func log(level: Int, _ text: String) { engine.log("function library: \(text)") }
 }

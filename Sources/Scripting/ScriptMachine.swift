@@ -48,16 +48,11 @@ final class ScriptMachine {
     func run(
         _ source: [UInt8], hash: [UInt8], keys: [[UInt8]], arguments: [[UInt8]], version: ProtocolVersion, for caller: any ScriptCaller
     ) -> End {
-        self.caller = caller
-        return end { machine in
+        end(source, named: hash, for: caller) { machine, name, source in
             withScriptBytes(keys + arguments) { all in
-                withScriptBytes([source]) { source in
-                    withName(hash) { name in
-                        ScriptMachineRun(
-                            machine, name, source[0], all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count),
-                            arguments.count, Int32(version.rawValue))
-                    }
-                }
+                ScriptMachineRun(
+                    machine, name, source, all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count), arguments.count,
+                    Int32(version.rawValue))
             }
         }
     }
@@ -67,17 +62,12 @@ final class ScriptMachine {
         _ function: [UInt8], of source: [UInt8], hash: [UInt8], keys: [[UInt8]], arguments: [[UInt8]], version: ProtocolVersion,
         for caller: any ScriptCaller
     ) -> End {
-        self.caller = caller
-        return end { machine in
+        end(source, named: Self.libraryPrefix + hash, for: caller) { machine, name, source in
             withScriptBytes(keys + arguments) { all in
-                withScriptBytes([source]) { source in
-                    withName(Self.libraryPrefix + hash) { name in
-                        withName(function) { function in
-                            ScriptMachineCallFunction(
-                                machine, name, source[0], function, all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count),
-                                arguments.count, Int32(version.rawValue))
-                        }
-                    }
+                withName(function) { function in
+                    ScriptMachineCallFunction(
+                        machine, name, source, function, all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count),
+                        arguments.count, Int32(version.rawValue))
                 }
             }
         }
@@ -85,12 +75,7 @@ final class ScriptMachine {
 
     /// Runs a library's source, and returns the functions that it registers, or an error, as `CLua.h` says.
     func loadLibrary(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCaller) -> End {
-        self.caller = caller
-        return end { machine in
-            withScriptBytes([source]) { source in
-                withName(Self.libraryPrefix + hash) { name in ScriptMachineLoadLibrary(machine, name, source[0]) }
-            }
-        }
+        end(source, named: Self.libraryPrefix + hash, for: caller) { ScriptMachineLoadLibrary($0, $1, $2) }
     }
 
     /// The same source may be a script, too.
@@ -98,20 +83,21 @@ final class ScriptMachine {
 
     /// Nil if the source can be compiled, and else the error.
     func compile(_ source: [UInt8], hash: [UInt8]) -> [UInt8]? {
-        caller = nil
-        let end = end { machine in
-            withScriptBytes([source]) { source in withName(hash) { name in ScriptMachineCompile(machine, name, source[0]) } }
-        }
-        switch end {
+        switch end(source, named: hash, for: nil, { ScriptMachineCompile($0, $1, $2) }) {
         case .reply(let error): return error.isEmpty ? nil : error
         case .stopped, .outOfMemory: return Array("-ERR the script is too large to be compiled\r\n".utf8)
         }
     }
 
-    private func end(_ run: (OpaquePointer) -> ScriptEnd) -> End {
+    /// `run` gets the machine, the name and the source.
+    private func end(
+        _ source: [UInt8], named name: [UInt8], for caller: (any ScriptCaller)?,
+        _ run: (OpaquePointer, UnsafePointer<CChar>?, ScriptBytes) -> ScriptEnd
+    ) -> End {
+        self.caller = caller
         output = []
         guard let machine = machine ?? makeMachine() else { return .outOfMemory }
-        switch run(machine) {
+        switch withScriptBytes([source], { source in withName(name) { run(machine, $0, source[0]) } }) {
         case ScriptFinished: return .reply(output)
         case ScriptStopped: return .stopped
         default:

@@ -13,7 +13,7 @@ struct SnapshotTransferTests {
         var run = TransferRun(seed: seed)
         let isWhole = run.untilInstalled()
         #expect(isWhole, "seed \(seed): nothing after \(run.now)")
-        #expect(run.outstandingMax <= SnapshotFetch.chunksMax, "seed \(seed): more is under way than the disk has room for")
+        #expect(run.outstandingMax <= TransferWindow.most, "seed \(seed): more is under way than the disk has room for")
     }
 }
 

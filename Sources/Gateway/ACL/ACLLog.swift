@@ -16,7 +16,7 @@ struct ACLLog {
         var client: String
         let begunAt: NIODeadline
         var updatedAt: NIODeadline
-        var count = 1
+        var count = 0
     }
 
     static let countMax = 128
@@ -34,9 +34,7 @@ struct ACLLog {
         }
         var entry =
             same.map { entries.remove(at: $0) }
-            ?? Entry(
-                id: nextID, reason: reason, context: context, object: object, user: user, client: client, begunAt: now, updatedAt: now,
-                count: 0)
+            ?? Entry(id: nextID, reason: reason, context: context, object: object, user: user, client: client, begunAt: now, updatedAt: now)
         if same == nil { nextID += 1 }
         entry.count += 1
         entry.client = client

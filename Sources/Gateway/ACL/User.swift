@@ -65,8 +65,6 @@ struct UserDefinition {
     var root = ACLSelector()
     var selectors: [ACLSelector] = []
 
-    init(name: String) { self.name = name }
-
     /// `rule` is a word of `ACL SETUSER`, or a selector in parentheses.
     mutating func apply(_ rule: String) throws(RuleProblem) {
         switch rule.lowercased() {

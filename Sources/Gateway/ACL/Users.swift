@@ -5,13 +5,8 @@ package struct Users: Sendable {
     package let isOpen: Bool
 
     /// Everybody is `default`, which needs no password and may do everything.
-    package static let everybody: Users = {
-        var definition = UserDefinition(name: "default")
-        definition.isOn = true
-        definition.hasNoPassword = true
-        definition.root = .everything
-        return Users(["default": User(definition)], isOpen: true)
-    }()
+    package static let everybody: Users = Users(
+        ["default": User(UserDefinition(name: "default", isOn: true, hasNoPassword: true, root: .everything))], isOpen: true)
 
     private init(_ byName: [String: User], isOpen: Bool) {
         self.byName = byName

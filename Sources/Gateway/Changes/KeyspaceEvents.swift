@@ -14,17 +14,8 @@ struct KeyspaceEvents: Hashable {
 
     /// Nil for an unknown letter.
     init?(_ text: String) {
-        var letters: Set<Character> = []
-        for letter in text {
-            if letter == "A" {
-                letters.formUnion(Self.letters)
-            } else if Self.letters.contains(letter) || Self.others.contains(letter) {
-                letters.insert(letter)
-            } else {
-                return nil
-            }
-        }
-        self.letters = letters
+        letters = Set(text.flatMap { $0 == "A" ? Self.letters : String($0) })
+        guard letters.isSubset(of: Self.letters + Self.others) else { return nil }
     }
 
     var text: String {

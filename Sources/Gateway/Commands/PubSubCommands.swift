@@ -27,26 +27,16 @@ enum PubSubCommands {
     private static let asking: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
 
     private static let subcommands: [CommandSpecification] = [
-        CommandSpecification(
-            "pubsub|channels", arity: -2, asking, .pubsub, since: "2.8.0", complexity: "O(N)",
-            "Returns the channels that have subscribers on this node."
-        ) { arguments, _, gateway in try activeChannels(arguments, .channel, gateway) },
+        activeChannels("pubsub|channels", .channel, since: "2.8.0", "Returns the channels that have subscribers on this node."),
         .help("pubsub", .pubsub, since: "6.2.0"),
         CommandSpecification(
             "pubsub|numpat", arity: 2, asking, .pubsub, since: "2.8.0", "Returns how many patterns have subscribers on this node."
         ) { _, _, gateway in .reply(.integer(Int64(gateway.subscriptionCount(of: .pattern)))) },
-        CommandSpecification(
-            "pubsub|numsub", arity: -2, asking, .pubsub, since: "2.8.0", complexity: "O(N)",
-            "Returns how many subscribers each channel has on this node."
-        ) { arguments, _, gateway in subscriberCounts(arguments, .channel, gateway) },
-        CommandSpecification(
-            "pubsub|shardchannels", arity: -2, asking, .pubsub, since: "7.0.0", complexity: "O(N)",
-            "Returns the shard channels that have subscribers on this node."
-        ) { arguments, _, gateway in try activeChannels(arguments, .shardChannel, gateway) },
-        CommandSpecification(
-            "pubsub|shardnumsub", arity: -2, asking, .pubsub, since: "7.0.0", complexity: "O(N)",
-            "Returns how many subscribers each shard channel has on this node."
-        ) { arguments, _, gateway in subscriberCounts(arguments, .shardChannel, gateway) },
+        subscriberCounts("pubsub|numsub", .channel, since: "2.8.0", "Returns how many subscribers each channel has on this node."),
+        activeChannels(
+            "pubsub|shardchannels", .shardChannel, since: "7.0.0", "Returns the shard channels that have subscribers on this node."),
+        subscriberCounts(
+            "pubsub|shardnumsub", .shardChannel, since: "7.0.0", "Returns how many subscribers each shard channel has on this node."),
     ]
 
     private static func subscribe(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
@@ -80,21 +70,25 @@ enum PubSubCommands {
     }
 
     /// `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`
-    private static func activeChannels(_ arguments: Arguments, _ kind: SubscriptionKind, _ gateway: Gateway) throws(RequestError) -> Action
-    {
-        guard arguments.count <= 3 else { throw .syntax }
-        let names = gateway.shared.clients.withLock { $0.subscriptions.names(of: kind) }
-        guard arguments.count == 3 else { return .reply(.array(names.map { .bulk($0) })) }
-        let pattern = Glob(arguments.copy(2))
-        return .reply(.array(names.filter(pattern.matches).map { .bulk($0) }))
+    private static func activeChannels(_ name: String, _ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
+        CommandSpecification(name, arity: -2, asking, .pubsub, since: since, complexity: "O(N)", summary) { arguments, _, gateway in
+            guard arguments.count <= 3 else { throw RequestError.syntax }
+            let names = gateway.shared.clients.withLock { $0.subscriptions.names(of: kind) }
+            guard arguments.count == 3 else { return .reply(.array(names.map { .bulk($0) })) }
+            let pattern = Glob(arguments.copy(2))
+            return .reply(.array(names.filter(pattern.matches).map { .bulk($0) }))
+        }
     }
 
     /// `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]`
-    private static func subscriberCounts(_ arguments: Arguments, _ kind: SubscriptionKind, _ gateway: Gateway) -> Action {
-        let items = (2..<arguments.count).map(arguments.copy).flatMap { name -> [Reply] in
-            [.bulk(name), .integer(Int64(gateway.shared.clients.withLock { $0.subscriptions.subscriberCount(of: name, kind) }))]
+    private static func subscriberCounts(_ name: String, _ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification
+    {
+        CommandSpecification(name, arity: -2, asking, .pubsub, since: since, complexity: "O(N)", summary) { arguments, _, gateway in
+            let items = (2..<arguments.count).map(arguments.copy).flatMap { name -> [Reply] in
+                [.bulk(name), .integer(Int64(gateway.shared.clients.withLock { $0.subscriptions.subscriberCount(of: name, kind) }))]
+            }
+            return .reply(.array(items))
         }
-        return .reply(.array(items))
     }
 
     /// A channel name has the same length limit as a key, because each subscription keeps its name in memory. All databases share the same

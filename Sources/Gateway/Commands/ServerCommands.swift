@@ -20,14 +20,8 @@ enum ServerCommands {
         CommandSpecification(
             container: "memory", .server, since: "4.0.0", "A container for commands about memory.",
             [.help("memory", .server, since: "4.0.0")]),
-        CommandSpecification(
-            "bgrewriteaof", arity: 1, [.admin, .noscript, .noAsyncLoading], .server, since: "1.0.0",
-            "Answers OK: what has been acknowledged is durable."
-        ) { _, _, _ in .acknowledged(.ok) },
-        CommandSpecification(
-            "bgsave", arity: -1, [.admin, .noscript, .noAsyncLoading], .server, since: "1.0.0",
-            "Answers OK: what has been acknowledged is durable."
-        ) { _, _, _ in .acknowledged(.ok) },
+        save("bgrewriteaof", arity: 1),
+        save("bgsave", arity: -1),
         CommandSpecification(
             "lastsave", arity: 1, .quick, .server, categories: [.admin, .dangerous], tips: [.anyOutput], since: "1.0.0",
             "Returns the time: everything up to now is durable."
@@ -51,10 +45,7 @@ enum ServerCommands {
             "role", arity: 1, .anytime + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
             "Says that this node takes writes, as every node does."
         ) { _, _, _ in .reply(.array([.text("master"), .integer(0), .array([])])) },
-        CommandSpecification(
-            "save", arity: 1, [.admin, .noscript, .noAsyncLoading, .noMulti], .server, since: "1.0.0",
-            "Answers OK: what has been acknowledged is durable."
-        ) { _, _, _ in .acknowledged(.ok) },
+        save("save", arity: 1, [.noMulti]),
         CommandSpecification(
             "shutdown", arity: -1, [.admin, .noscript, .loading, .stale, .noMulti, .allowBusy], .server, since: "1.0.0",
             "Is refused: a node ends when its process gets SIGTERM."
@@ -92,6 +83,13 @@ enum ServerCommands {
             return .reply(.ok)
         },
     ]
+
+    private static func save(_ name: String, arity: Int, _ flags: [CommandDescription.Flag] = []) -> CommandSpecification {
+        CommandSpecification(
+            name, arity: arity, [.admin, .noscript, .noAsyncLoading] + flags, .server, since: "1.0.0",
+            "Answers OK: what has been acknowledged is durable."
+        ) { _, _, _ in .acknowledged(.ok) }
+    }
 
     private static func time(_ microseconds: UInt64) -> Reply {
         .array([.text(String(microseconds / 1_000_000)), .text(String(microseconds % 1_000_000))])

@@ -6,8 +6,6 @@ package import ShardState
 /// Pieces are stored in order. After a lost piece, a broken connection or a silent peer, it requests again from the point that the disk has
 /// reached.
 package struct SnapshotFetch: Hashable {
-    /// The most pieces that are requested and not yet stored.
-    package static let chunksMax = UInt64(TransferWindow.most)
     /// How long to wait for the next piece of a transfer. Each timeout doubles this, up to `pieceTimeoutMax`, since the link may be slow.
     package static let pieceTimeout = TimeSpan.milliseconds(2000)
     private static let pieceTimeoutMax = TimeSpan.milliseconds(16_000)

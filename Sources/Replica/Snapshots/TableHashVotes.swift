@@ -84,12 +84,11 @@ package struct TableHashVotes: Hashable {
     /// Nil for a slot that is older than all those kept.
     private mutating func pollIndex(of slot: Slot) -> Int? {
         if let index = polls.firstIndex(where: { $0.slot == slot }) { return index }
-        let index = polls.firstIndex { $0.slot > slot } ?? polls.count
+        var index = polls.firstIndex { $0.slot > slot } ?? polls.count
         if polls.count == Self.slotsMax {
             guard index > 0 else { return nil }
             polls.removeFirst()
-            polls.insert(Poll(slot: slot), at: index - 1)
-            return index - 1
+            index -= 1
         }
         polls.insert(Poll(slot: slot), at: index)
         return index
