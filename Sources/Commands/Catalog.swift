@@ -59,11 +59,11 @@ package enum Catalog {
     package static let variants: [any DataOperation] = operations.flatMap { $0.erasedVariants }
 
     private static let reads: [(any ReadOperation)?] = table { $0 as? any ReadOperation }
-    private static let writes: [(any WriteOperation)?] = table { $0 as? any WriteOperation }
+    private static let writes: [AnyWrite?] = table { ($0 as? any WriteOperation)?.erased }
 
     /// The blank operation with this code, from which decoding starts.
     package static func read(_ number: UInt8, isCollection: Bool) -> (any ReadOperation)? { reads[index(number, isCollection)] }
-    package static func write(_ number: UInt8, isCollection: Bool) -> (any WriteOperation)? { writes[index(number, isCollection)] }
+    package static func write(_ number: UInt8, isCollection: Bool) -> AnyWrite? { writes[index(number, isCollection)] }
 
     private static func index(_ number: UInt8, _ isCollection: Bool) -> Int { Int(number) + (isCollection ? 256 : 0) }
 

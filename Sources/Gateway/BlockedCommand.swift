@@ -173,7 +173,7 @@ final class BlockedCommand {
 
     /// Puts back what was taken for a client that has disconnected.
     private func giveBack(_ reply: ServiceReply) {
-        guard case .mutation(.write(let pop)) = command, case .outcome(let outcome) = reply, let push = pop.undoing(outcome) else { return }
+        guard case .outcome(let outcome) = reply, let push = command.write?.operation.undoing(outcome) else { return }
         gateway.service.execute(.command(.mutation(.write(push)))) { _ in }
     }
 }

@@ -199,7 +199,7 @@ extension Gateway {
     /// Nil unless the shard's leader has to run the request as a procedure. It does so for an operation that the log can't take. It also does so
     /// within a transaction, which could have so many of these costly operations that it would stall every replica.
     func keysForProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
-        guard let operation = parsed.operation, operation.hasProcedureFallback else { return nil }
+        guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }
         let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level
         let isSendable = operation.byteCount <= limits.commandBytesMax && (operation.isPortable || operation is any ReadOperation)
         return isKnownToGroup && isSendable && !isInTransaction ? nil : operation.routedKeys.all

@@ -33,9 +33,20 @@ extension ByteBuffer {
     }
 
     package mutating func writeNumber(_ type: StaticString, _ value: Int64) {
-        writeStaticString(type)
-        writeString(String(value))
-        writeStaticString("\r\n")
+        // Nearly every reply has a number, and a `String` of it would cost more than the rest of a short reply.
+        writeWithUnsafeMutableBytes(minimumWritableBytes: 24) { buffer in
+            var line = buffer
+            var (rest, end) = (value.magnitude, value < 0 ? 2 : 1)
+            (line[0], line[1]) = (type.utf8Start[0], UInt8(ascii: "-"))
+            let start = end
+            repeat {
+                line[end] = UInt8(ascii: "0") + UInt8(rest % 10)
+                (rest, end) = (rest / 10, end + 1)
+            } while rest > 0
+            line[start..<end].reverse()
+            (line[end], line[end + 1]) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
+            return end + 2
+        }
     }
 
     private mutating func writeBulk(_ bytes: [UInt8]) {

@@ -1,6 +1,7 @@
 import Commands
 internal import DequeModule
 internal import Paxos
+import Rows
 import ShardState
 
 /// Carries out procedures where this node leads the shard: one after the other, each on the rows as the one before has left them. Many

@@ -1,5 +1,6 @@
 package import Commands
 package import Paxos
+import Rows
 package import ShardState
 
 package enum ServiceReply: Hashable, Sendable {

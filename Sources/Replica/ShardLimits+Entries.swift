@@ -1,4 +1,5 @@
 internal import Paxos
+import Rows
 import ShardState
 
 /// The sizes of what enters a log (docs/protocol.md, "Sizes").

@@ -1,6 +1,7 @@
 import Commands
 internal import Paxos
 internal import Replica
+import Rows
 import ShardState
 internal import Sharding
 

@@ -1,4 +1,5 @@
 import Replica
+import Rows
 import ShardState
 
 extension ShardLimits {

@@ -82,12 +82,23 @@
         return try read(raw: Int(number - 1))
     }
 
+    @inlinable package mutating func readFlag(_ meaning: @autoclosure () -> String) throws(CodingError) -> Bool {
+        let byte = try read(UInt8.self)
+        guard byte <= 1 else { throw .malformed(meaning()) }
+        return byte == 1
+    }
+
     @inlinable package mutating func readList() throws(CodingError) -> [[UInt8]] {
+        try readList { (reader) throws(CodingError) in try reader.readCounted() }
+    }
+
+    @inlinable package mutating func readList<Item>(_ item: (inout ByteReader) throws(CodingError) -> Item) throws(CodingError) -> [Item] {
         let count = try readCount()
-        var values: [[UInt8]] = []
-        values.reserveCapacity(count)
-        for _ in 0..<count { values.append(try readCounted()) }
-        return values
+        var items: [Item] = []
+        // An item may take far more memory than bytes.
+        items.reserveCapacity(min(count, 1024))
+        for _ in 0..<count { items.append(try item(&self)) }
+        return items
     }
 
     /// Skips `count` bytes and returns where they start.

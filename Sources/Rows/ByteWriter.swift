@@ -47,9 +47,13 @@
         storage.append(contentsOf: value)
     }
 
+    @inlinable package mutating func write(flag: Bool) { storage.append(flag ? 1 : 0) }
+
     /// Writes the count as a varint, then each element with its length.
-    @inlinable package mutating func write(list values: [[UInt8]]) {
-        writeVarint(UInt64(values.count))
-        for value in values { write(counted: value) }
+    @inlinable package mutating func write(list values: [[UInt8]]) { write(list: values) { $0.write(counted: $1) } }
+
+    @inlinable package mutating func write<Item>(list items: [Item], _ write: (inout ByteWriter, Item) -> Void) {
+        writeVarint(UInt64(items.count))
+        for item in items { write(&self, item) }
     }
 }

@@ -6,32 +6,25 @@ package import ShardState
 package struct ProcedureReply {
     package let publications: [Publication]
     package let reply: [UInt8]
+}
 
-    init(publications: [Publication], reply: [UInt8]) {
-        self.publications = publications
-        self.reply = reply
-    }
+extension ProcedureReply: ByteForm {
+    package var byteCount: Int { reply.count + 1 }
 
-    var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: reply.count + 1)
-        writer.writeVarint(UInt64(publications.count))
-        for publication in publications {
-            writer.write(publication.isSharded ? 1 : 0 as UInt8)
+    package func write(to writer: inout ByteWriter) {
+        writer.write(list: publications) { writer, publication in
+            writer.write(flag: publication.isSharded)
             writer.write(counted: publication.channel)
             writer.write(counted: publication.payload)
         }
         writer.write(raw: reply)
-        return writer.bytes
     }
 
-    package init(bytes: [UInt8]) throws(CodingError) {
-        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in
-            var publications: [Publication] = []
-            for _ in 0..<(try reader.readCount()) {
-                let isSharded = try reader.read(UInt8.self) == 1
-                publications.append(Publication(channel: try reader.readCounted(), payload: try reader.readCounted(), isSharded: isSharded))
-            }
-            return ProcedureReply(publications: publications, reply: try reader.read(raw: reader.remaining))
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        publications = try reader.readList { (reader) throws(CodingError) in
+            let isSharded = try reader.read(UInt8.self) == 1
+            return Publication(channel: try reader.readCounted(), payload: try reader.readCounted(), isSharded: isSharded)
         }
+        reply = try reader.read(raw: reader.remaining)
     }
 }

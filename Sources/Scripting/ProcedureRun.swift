@@ -137,7 +137,7 @@ final class ProcedureRun {
         switch parsed {
         case .get(let key): return ReplyForm.value.reply(to: try outcome(of: .get(key: key)))
         case .read(let read, let form): return form.reply(to: try outcome(of: .read(read.inScript)))
-        case .write(let write, let form): return form.reply(to: try outcome(of: write))
+        case .write(let write, let form): return form.reply(to: try outcome(of: write.operation))
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
             let (next, keys) = try page(of: ListedKeys(pattern: pattern, kind: kind, database: database), after: cursor, count: count)
@@ -166,7 +166,7 @@ final class ProcedureRun {
             }
             staged = Flush(database: nil)
         }
-        let outcome = try reading { try stateMachine.perform(staged, slot: 0, on: &rows) }
+        let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows) }
         if write.isFlush { deletesAll = true }
         if case .failed = outcome { return outcome }
         mutations.append(.write(write))

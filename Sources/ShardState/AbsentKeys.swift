@@ -65,35 +65,19 @@ package struct AbsentKeys: Hashable, Sendable {
 }
 
 /// The byte form, which carries the versions to another shard: their count, then for each the key's checksum u64 and the version u64.
-extension AbsentKeys {
-    var byteCount: Int { 3 + 16 * min(versions.count, Self.countMax) }
+extension AbsentKeys: ByteForm {
+    package var byteCount: Int { 3 + 16 * min(versions.count, Self.countMax) }
 
     /// Encodes at most `countMax` versions, although one `WATCH` may have named more keys. The receiver treats the other keys as modified.
-    func write(to writer: inout ByteWriter) {
-        let moving = versions.sorted { $0.key < $1.key }.prefix(Self.countMax)
-        writer.writeVarint(UInt64(moving.count))
-        for (checksum, version) in moving {
-            writer.write(checksum)
-            writer.write(version)
+    package func write(to writer: inout ByteWriter) {
+        writer.write(list: Array(versions.sorted { $0.key < $1.key }.prefix(Self.countMax))) { writer, entry in
+            writer.write(entry.key)
+            writer.write(entry.value)
         }
     }
 
-    init(from reader: inout ByteReader) throws(CodingError) {
-        var versions: [UInt64: UInt64] = [:]
-        for _ in 0..<(try reader.readCount()) {
-            let checksum = try reader.read(UInt64.self)
-            versions[checksum] = try reader.read(UInt64.self)
-        }
-        self.init(versions)
-    }
-
-    var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: byteCount)
-        write(to: &writer)
-        return writer.bytes
-    }
-
-    package init(bytes: [UInt8]) throws(CodingError) {
-        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try AbsentKeys(from: &reader) }
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        let entries = try reader.readList { (reader) throws(CodingError) in (try reader.read(UInt64.self), try reader.read(UInt64.self)) }
+        self.init(Dictionary(entries) { $1 })
     }
 }

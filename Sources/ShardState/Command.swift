@@ -31,8 +31,10 @@ package enum Command: Hashable, Sendable {
 
     /// Nil for a command that the shard itself defines, such as a transaction.
     package var operation: (any DataOperation)? {
-        if case .query(.read(let read)) = self { read } else if case .mutation(.write(let write)) = self { write } else { nil }
+        if case .query(.read(let read)) = self { read } else { write?.operation }
     }
+
+    package var write: AnyWrite? { if case .mutation(.write(let write)) = self { write } else { nil } }
 
     /// Whether its outcome or its effect concerns every key of a shard.
     package var concernsAllKeys: Bool {

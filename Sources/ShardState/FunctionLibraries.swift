@@ -70,39 +70,26 @@ package struct FunctionLibraries: Hashable, Sendable {
 }
 
 /// The byte form of a library: name, source, count of functions, and for each its name, whether it only reads u8, and its optional description.
-extension FunctionLibrary {
+extension FunctionLibrary: ByteForm {
     package var byteCount: Int {
         functions.reduce(name.count + source.count + 10) { $0 + $1.name.count + ($1.description?.count ?? 0) + 6 }
     }
 
-    package var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: byteCount)
-        write(to: &writer)
-        return writer.bytes
-    }
-
-    package init(bytes: [UInt8]) throws(CodingError) {
-        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try FunctionLibrary(from: &reader) }
-    }
-
-    func write(to writer: inout ByteWriter) {
+    package func write(to writer: inout ByteWriter) {
         writer.write(counted: name)
         writer.write(counted: source)
-        writer.writeVarint(UInt64(functions.count))
-        for function in functions {
+        writer.write(list: functions) { writer, function in
             writer.write(counted: function.name)
-            writer.write(function.isReadOnly ? 1 : 0 as UInt8)
+            writer.write(flag: function.isReadOnly)
             writer.write(optional: function.description)
         }
     }
 
-    init(from reader: inout ByteReader) throws(CodingError) {
+    package init(from reader: inout ByteReader) throws(CodingError) {
         let (name, source) = (try reader.readCounted(), try reader.readCounted())
-        var functions: [Function] = []
-        for _ in 0..<(try reader.readCount()) {
-            let (name, flag) = (try reader.readCounted(), try reader.read(UInt8.self))
-            guard flag <= 1 else { throw .malformed("the flags of a function") }
-            functions.append(Function(name: name, isReadOnly: flag == 1, description: try reader.readOptional()))
+        let functions = try reader.readList { (reader) throws(CodingError) in
+            let (name, isReadOnly) = (try reader.readCounted(), try reader.readFlag("the flags of a function"))
+            return Function(name: name, isReadOnly: isReadOnly, description: try reader.readOptional())
         }
         self.init(name: name, source: source, functions: functions)
     }
@@ -124,8 +111,7 @@ extension LibraryChange {
             writer.write(counted: name)
         case .load(let libraries, let policy):
             writer.write(policy.rawValue + 1)
-            writer.writeVarint(UInt64(libraries.count))
-            for library in libraries { library.write(to: &writer) }
+            writer.write(list: libraries) { $1.write(to: &$0) }
         }
     }
 
@@ -136,8 +122,6 @@ extension LibraryChange {
             return
         }
         guard let policy = Policy(rawValue: number - 1) else { throw .malformed("a change of libraries") }
-        var libraries: [FunctionLibrary] = []
-        for _ in 0..<(try reader.readCount()) { libraries.append(try FunctionLibrary(from: &reader)) }
-        self = .load(libraries, policy)
+        self = .load(try reader.readList(FunctionLibrary.init(from:)), policy)
     }
 }

@@ -4,7 +4,7 @@ package import Rows
 /// A command that goes through the log. `SessionCommand` describes the byte form.
 package enum Mutation: Sendable {
     /// A client's write.
-    case write(any WriteOperation)
+    case write(AnyWrite)
     case transaction(Transaction)
     /// The leader writes its effects into the log instead. In the log it would have none.
     case procedure(Procedure)
@@ -21,6 +21,8 @@ package enum Mutation: Sendable {
     case compareTables(slot: UInt64, hash: UInt64)
     /// The same for the hash of the table's rows alone, at any recent slot.
     case compareRows(slot: UInt64, hash: UInt64)
+
+    package static func write(_ operation: some WriteOperation) -> Mutation { .write(operation.erased) }
 
     /// The kinds that are no `OperationCode.kind`.
     enum Kind: UInt8 {
@@ -40,7 +42,7 @@ package enum Mutation: Sendable {
 
     var kind: UInt8 {
         switch self {
-        case .write(let write): write.code.isCollection ? Kind.collection.rawValue : write.code.number
+        case .write(let write): write.code.kind(ofCollections: Kind.collection.rawValue)
         case .transaction: Kind.transaction.rawValue
         case .procedure: Kind.procedure.rawValue
         case .changeLibraries: Kind.changeLibraries.rawValue
@@ -93,7 +95,7 @@ package enum Mutation: Sendable {
     /// False for commands that free room or need none. A leader accepts those while a disk is full.
     var needsRoom: Bool {
         switch self {
-        case .write(let write): !write.onlyRemoves
+        case .write(let write): !write.operation.onlyRemoves
         case .transaction, .procedure, .changeLibraries, .transfer(.put): true
         case .transfer, .removeExpired, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: false
         }
@@ -109,7 +111,7 @@ package enum Mutation: Sendable {
     /// The keyspace notifications for a key that the mutation has written or removed.
     package func events(of key: Key, isRemoved: Bool) -> [KeyEvent] {
         switch self {
-        case .write(let write): return isRemoved ? write.events(forRemoved: key) : write.events(for: key)
+        case .write(let write): return isRemoved ? write.operation.events(forRemoved: key) : write.operation.events(for: key)
         case .transaction(let transaction):
             let last = transaction.writes.last { $0.keyUses.contains { $0.key == key && $0.access.contains(.write) } }
             return last.map { Mutation.write($0).events(of: key, isRemoved: isRemoved) } ?? [isRemoved ? .del : .string("set")]
@@ -122,7 +124,7 @@ package enum Mutation: Sendable {
     /// The approximate size of the byte form.
     package var byteCount: Int {
         switch self {
-        case .write(let write): write.entryByteCount
+        case .write(let write): write.byteCount
         case .transaction(let transaction): transaction.byteCount + 8
         case .procedure(let procedure): procedure.byteCount
         case .changeLibraries(let change): change.byteCount
@@ -135,9 +137,7 @@ package enum Mutation: Sendable {
     /// Writes what follows the kind and the first key.
     func writeRest(to writer: inout ByteWriter) {
         switch self {
-        case .write(let write):
-            if write.code.isCollection { writer.write(write.code.number) }
-            write.writeOperands(to: &writer, withFirstKey: false)
+        case .write(let write): write.writeRest(to: &writer)
         case .transaction(let transaction): transaction.write(to: &writer)
         case .procedure(let procedure): procedure.write(to: &writer)
         case .changeLibraries(let change): change.write(to: &writer)
@@ -178,7 +178,7 @@ package enum Mutation: Sendable {
     }
 
     /// Refuses any other kind than that of a client's write.
-    static func write(kind: UInt8, firstKey: Key, restFrom reader: inout ByteReader) throws(CodingError) -> any WriteOperation {
+    static func write(kind: UInt8, firstKey: Key, restFrom reader: inout ByteReader) throws(CodingError) -> AnyWrite {
         let isCollection = kind == Kind.collection.rawValue
         let number = isCollection ? try reader.read(UInt8.self) : kind
         guard let blank = Catalog.write(number, isCollection: isCollection) else { throw .unknownKind(number) }
@@ -189,7 +189,7 @@ package enum Mutation: Sendable {
 extension Mutation: Hashable {
     package static func == (left: Mutation, right: Mutation) -> Bool {
         switch (left, right) {
-        case (.write(let left), .write(let right)): left.isEqual(to: right)
+        case (.write(let left), .write(let right)): left.operation.isEqual(to: right.operation)
         case (.transaction(let left), .transaction(let right)): left == right
         case (.procedure(let left), .procedure(let right)): left == right
         case (.changeLibraries(let left), .changeLibraries(let right)): left == right

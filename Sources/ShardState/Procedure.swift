@@ -45,8 +45,7 @@ extension Procedure {
         writer.write(optional: user)
         writer.write(list: keys)
         watched.write(to: &writer)
-        writer.writeVarint(UInt64(requests.count))
-        for request in requests { writer.write(list: request) }
+        writer.write(list: requests) { $0.write(list: $1) }
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
@@ -54,12 +53,8 @@ extension Procedure {
         guard let database = Database(Int64(flags >> 1)) else { throw .malformed("the flags of a procedure") }
         let (version, user) = (try reader.read(UInt8.self), try reader.readOptional())
         let (keys, watched) = (try reader.readList(), try [WatchedKey](from: &reader))
-        var requests: [[[UInt8]]] = []
-        for _ in 0..<(try reader.readCount()) {
-            let request = try reader.readList()
-            guard !request.isEmpty else { throw .malformed("a request without a name") }
-            requests.append(request)
-        }
+        let requests = try reader.readList { (reader) throws(CodingError) in try reader.readList() }
+        guard !requests.contains([]) else { throw .malformed("a request without a name") }
         self.init(
             watched: watched, requests: requests, database: database, isTransaction: flags & 1 == 1, replyVersion: version, keys: keys,
             user: user)

@@ -6,10 +6,10 @@ package import Rows
 /// The byte form is the version u8: 1, the kind u8, and the operands in their order, except where `Kind` says otherwise. Numbers are
 /// little-endian, and counts are varints. A key or a pattern is a count of bytes and the bytes; an optional one is 0, or its length + 1 and its
 /// bytes.
-package enum Query: Sendable {
+package enum Query: ByteForm, Sendable {
     case get(key: Key)
-    /// Any other read of a client that names its keys.
-    case read(any ReadOperation)
+    /// Any other read of a client that names its keys. `AnyWrite` says why it is boxed.
+    indirect case read(any ReadOperation)
     /// Returns keys with row ids above `after`, ascending by row id. Looks at no more than `count` rows. `pattern` is a Redis glob. With `kind`, only
     /// such keys. Without a database, returns those of all, as they are stored.
     case scan(after: UInt64, count: Int, pattern: Bytes?, kind: KeyKind? = nil, in: Database? = .first)
@@ -112,7 +112,6 @@ package enum Query: Sendable {
         }
     }
 
-    /// The approximate size of the byte form.
     package var byteCount: Int {
         switch self {
         case .get(let key): key.count + 5
@@ -124,12 +123,6 @@ package enum Query: Sendable {
         case .premises: Premises.byteCountMax + 2
         case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys: 11
         }
-    }
-
-    package var bytes: Bytes {
-        var writer = ByteWriter(capacity: 64)
-        write(to: &writer)
-        return writer.bytes
     }
 
     package func write(to writer: inout ByteWriter) {
@@ -159,7 +152,7 @@ package enum Query: Sendable {
             writer.write(collection)
             writer.write(counted: range.lower)
             writer.write(counted: range.upper)
-            writer.write(range.isReversed ? 1 : 0 as UInt8)
+            writer.write(flag: range.isReversed)
             writer.write(Int64(limit))
         case .premises(let premises): premises.write(to: &writer)
         case .count, .databaseSizes, .libraries, .transfers, .keySet, .absentKeys: break
@@ -167,10 +160,6 @@ package enum Query: Sendable {
     }
 
     static func isTransaction(_ bytes: Bytes) -> Bool { bytes.starts(with: [version, Kind.transaction.rawValue]) }
-
-    package init(bytes: Bytes) throws(CodingError) {
-        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try Query(from: &reader) }
-    }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
         let version = try reader.read(UInt8.self)

@@ -1,4 +1,5 @@
 package import Commands
+import Rows
 
 /// From feature level 3 on, a consumer that reads its pending entries gets them delivered again (`GroupRead.countsRedelivery`).
 ///
@@ -45,7 +46,7 @@ package enum Redelivery {
     }
 
     private static func replacement(of mutation: Mutation) -> Mutation? {
-        if case .write(let write) = mutation { return replacement(of: write).map { .write($0) } }
+        if case .write(let write) = mutation { return replacement(of: write.operation).map { .write($0) } }
         // A script has its reply already, so its commands must do what they did when it ran.
         guard case .transaction(let transaction) = mutation, transaction.reply == nil else { return nil }
         let commands = transaction.commands.map { command -> Command in

@@ -57,7 +57,7 @@ package struct SessionCommand: Hashable, Sendable {
 ///
 /// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
 /// count of bytes and the bytes.
-extension SessionCommand {
+extension SessionCommand: ByteForm {
     package static let version: UInt8 = 1
     private static let longKeyVersion: UInt8 = 2
     /// The longest first key of version 1. A database's mark can make a stored key longer.
@@ -66,11 +66,7 @@ extension SessionCommand {
     private static let limitByteCount = MemoryLayout<UInt32>.size
     private static let timeByteCount = MemoryLayout<UInt64>.size
 
-    package var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: 40 + mutation.byteCount)
-        write(to: &writer)
-        return writer.bytes
-    }
+    package var byteCount: Int { 40 + mutation.byteCount }
 
     package func write(to writer: inout ByteWriter) {
         let key = mutation.firstKey
@@ -90,15 +86,11 @@ extension SessionCommand {
         if Self.hasTime(kind: kind) { writer.write(time) }
     }
 
-    package init(bytes: [UInt8]) throws(CodingError) {
-        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try SessionCommand(from: &reader) }
-    }
-
     package init(from reader: inout ByteReader) throws(CodingError) {
         let version = try reader.read(UInt8.self)
         guard version == Self.version || version == Self.longKeyVersion else { throw .unknownVersion(version) }
         let kind = try reader.read(UInt8.self)
-        guard Mutation.Kind(rawValue: kind) != nil || Catalog.write(kind, isCollection: false) != nil else { throw .unknownKind(kind) }
+        guard let hasTime = Self.hasTimeByKind[Int(kind)] else { throw .unknownKind(kind) }
         var key = try reader.read(raw: Int(try reader.readBigEndian(UInt16.self)))
         let (session, sequence) = (SessionID(rawValue: try reader.read()), try reader.read(UInt64.self))
         let (answeredBelow, previous) = (try reader.read(UInt64.self), try reader.read(UInt64.self))
@@ -112,7 +104,7 @@ extension SessionCommand {
         let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
         self.init(
             session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation,
-            time: Self.hasTime(kind: kind) ? try reader.read() : 0, answerBytesMax: answerBytesMax)
+            time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax)
     }
 
     /// Whether the command has the form of version 2.
@@ -152,10 +144,11 @@ extension SessionCommand {
         kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue
     }
 
-    private static func hasTime(kind: UInt8) -> Bool { kindsWithTime[Int(kind)] }
+    private static func hasTime(kind: UInt8) -> Bool { hasTimeByKind[Int(kind)] == true }
 
-    private static let kindsWithTime: [Bool] = (0...UInt8.max).map { kind in
-        hasAnswerLimit(kind: kind) || kind == Mutation.Kind.removeExpired.rawValue
-            || Catalog.write(kind, isCollection: false)?.code.hasTime == true
+    /// Nil for an unknown kind.
+    private static let hasTimeByKind: [Bool?] = (0...UInt8.max).map { kind in
+        Mutation.Kind(rawValue: kind).map { hasAnswerLimit(kind: kind) || $0 == .removeExpired }
+            ?? Catalog.write(kind, isCollection: false)?.code.hasTime
     }
 }

@@ -87,7 +87,7 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     /// A log, a transaction and a script all carry out writes through this.
-    package func perform(_ write: any WriteOperation, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
+    package func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
         let context = context(slot: slot, now: rows.time)
         do { return try write.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
     }
@@ -96,7 +96,7 @@ package struct StateMachine: Hashable, Sendable {
         OperationContext(slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, answerBytesMax: answerBytesMax)
     }
 
-    private func stage(_ write: any WriteOperation, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedRows<MemoryRows>) {
+    private func stage(_ write: AnyWrite, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedRows<MemoryRows>) {
         var staged = StagedRows(over: rows)
         let outcome = try perform(write, slot: slot, on: &staged)
         return (outcome, staged.withoutBase())

@@ -29,7 +29,7 @@ package struct Transaction: Hashable, Sendable {
         Transaction(conditions: conditions, expected: expected, commands: [.query(.premises(premises))] + commands, reply: reply)
     }
 
-    package var writes: [any WriteOperation] { commands.compactMap { if case .mutation(.write(let write)) = $0 { write } else { nil } } }
+    package var writes: [any WriteOperation] { commands.compactMap { $0.write?.operation } }
 
     var keys: CommandKeys {
         // A script must not count on the rows that are left of keys which have moved. Release 0.2.0 applies its effects all the same.
@@ -110,15 +110,13 @@ extension Transaction {
 
     func write(to writer: inout ByteWriter) {
         conditions.write(to: &writer)
-        writer.writeVarint(UInt64(expected.count))
-        for row in expected {
+        writer.write(list: expected) { writer, row in
             writer.write(counted: row.key)
             writer.write(optional: row.content)
             writer.write(row.expiresAt ?? 0)
         }
         writer.write(optional: reply)
-        writer.writeVarint(UInt64(commands.count))
-        for command in commands {
+        writer.write(list: commands) { writer, command in
             switch command {
             case .query(let query):
                 writer.write(0 as UInt8)
@@ -133,15 +131,12 @@ extension Transaction {
 
     init(from reader: inout ByteReader) throws(CodingError) {
         let conditions = try [WatchedKey](from: &reader)
-        var expected: [ExpectedRow] = []
-        for _ in 0..<(try reader.readCount()) {
+        let expected = try reader.readList { (reader) throws(CodingError) in
             let (key, content, expiresAt) = (try reader.readCounted(), try reader.readOptional(), try reader.read(UInt64.self))
-            expected.append(ExpectedRow(key: key, content: content, expiresAt: expiresAt == 0 ? nil : expiresAt))
+            return ExpectedRow(key: key, content: content, expiresAt: expiresAt == 0 ? nil : expiresAt)
         }
         let reply = try reader.readOptional()
-        var commands: [Command] = []
-        for _ in 0..<(try reader.readCount()) { commands.append(try Self.part(from: &reader)) }
-        self.init(conditions: conditions, expected: expected, commands: commands, reply: reply)
+        self.init(conditions: conditions, expected: expected, commands: try reader.readList(Self.part), reply: reply)
     }
 
     private static func part(from reader: inout ByteReader) throws(CodingError) -> Command {
@@ -155,15 +150,13 @@ extension Transaction {
 
 extension [WatchedKey] {
     func write(to writer: inout ByteWriter) {
-        writer.writeVarint(UInt64(count))
-        for watched in self {
+        writer.write(list: self) { writer, watched in
             writer.write(counted: watched.key)
             writer.write(watched.modifiedSlot)
         }
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
-        self = []
-        for _ in 0..<(try reader.readCount()) { append(WatchedKey(key: try reader.readCounted(), modifiedSlot: try reader.read())) }
+        self = try reader.readList { (item) throws(CodingError) in WatchedKey(key: try item.readCounted(), modifiedSlot: try item.read()) }
     }
 }

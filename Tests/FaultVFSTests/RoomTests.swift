@@ -2,6 +2,7 @@ import Commands
 import FaultVFS
 import Paxos
 import Replica
+import Rows
 import ShardState
 import Simulator
 import Storage

@@ -1,4 +1,5 @@
 import Commands
+import Rows
 import ShardState
 import Testing
 

@@ -69,6 +69,6 @@ import Testing
 
 extension Mutation {
     fileprivate func anchored(at time: UInt64) -> Mutation? {
-        if case .write(let write) = self { .write(write.anchored(at: time)) } else { nil }
+        if case .write(let write) = self { .write(write.operation.anchored(at: time)) } else { nil }
     }
 }

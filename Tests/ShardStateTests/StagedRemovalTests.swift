@@ -35,11 +35,11 @@ import Testing
         let members = (0..<1_000).map { Array("\($0)".utf8) }
         var rows = MemoryRows()
         let add = try Command(request: words("ZADD ranking") + members.flatMap { [$0, $0] }).operation
-        _ = try machine.perform(try #require(add as? any WriteOperation), slot: 1, on: &rows)
+        _ = try machine.perform(try #require(add as? any WriteOperation).erased, slot: 1, on: &rows)
         let counting = CountingRows(rows)
         var staged = StagedRows(over: counting)
         let removal = try #require(try Command(request: words("ZREM ranking") + members.prefix(900)).operation as? any WriteOperation)
-        #expect(try machine.perform(removal, slot: 2, on: &staged) == .integer(900))
+        #expect(try machine.perform(removal.erased, slot: 2, on: &staged) == .integer(900))
         #expect(counting.readCount < 20 * 900)
     }
 }

@@ -2,6 +2,7 @@ import Commands
 import Foundation
 import Paxos
 import Replica
+import Rows
 import ShardState
 import Storage
 import Synchronization

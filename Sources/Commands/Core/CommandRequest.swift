@@ -54,21 +54,16 @@ package final class CommandParser: Sendable {
     private func checkSize(of parsed: ParsedCommand) throws(RequestError) {
         let (byteCount, noun): (Int, String)
         switch parsed {
-        case .write(let write, _): (byteCount, noun) = (write.entryByteCount, "write")
+        case .write(let write, _): (byteCount, noun) = (write.byteCount, "write")
         case .read(let read, _): (byteCount, noun) = (read.byteCount, "read")
         case .blocking(let command, _): return try checkSize(of: command)
         case .keyspace(.scan(_, _, let pattern?, _), _, _), .keyspace(.keys(let pattern), _, _): (byteCount, noun) = (pattern.count, "read")
         case .get, .keyspace, .reply: return
         }
         // A procedure logs only the effects, which may be much shorter.
-        guard byteCount > commandBytesMax, parsed.operation?.hasProcedureFallback != true else { return }
+        guard byteCount > commandBytesMax, !parsed.hasProcedureFallback else { return }
         throw RequestError("ERR a \(noun) of \(byteCount) bytes is over the limit of \(commandBytesMax): split it")
     }
-}
-
-extension WriteOperation {
-    /// With the group's time, if its entry has one.
-    package var entryByteCount: Int { byteCount + (code.hasTime ? 8 : 0) }
 }
 
 extension RequestError {

@@ -2,7 +2,7 @@ package import RESP
 package import Rows
 
 /// A command that concerns keys: its description, and how its requests are parsed.
-package struct DataCommand: Sendable {
+package final class DataCommand: Sendable {
     package let description: CommandDescription
     /// Gets only requests that have the command's arity. Throws `RequestError`.
     let parse: @Sendable (CommandRequest) throws -> ParsedCommand
@@ -38,14 +38,29 @@ extension [DataCommand] {
 package enum ParsedCommand: Sendable {
     /// The most frequent read has a direct path.
     case get(Key)
-    case read(any ReadOperation, ReplyForm)
-    case write(any WriteOperation, ReplyForm)
+    indirect case read(any ReadOperation, ReplyForm)
+    case write(AnyWrite, ReplyForm)
     /// Waits until there is something to take, and then does what the command within does. In a transaction or a script it does not wait.
     indirect case blocking(ParsedCommand, Blocking)
     /// A read of all keys of a database, which every shard answers for its own.
     case keyspace(KeyspaceRead, Database, ReplyForm)
     /// The reply needs no shard.
     case reply(Reply)
+
+    static func write(_ operation: some WriteOperation, _ form: ReplyForm) -> ParsedCommand { .write(operation.erased, form) }
+
+    package var operation: (any DataOperation)? {
+        switch self {
+        case .read(let read, _): read
+        case .write(let write, _): write.operation
+        case .blocking(let command, _): command.operation
+        case .get, .keyspace, .reply: nil
+        }
+    }
+
+    package var hasProcedureFallback: Bool {
+        if case .write(let write, _) = self { write.hasProcedureFallback } else { operation?.hasProcedureFallback ?? false }
+    }
 }
 
 package enum KeyspaceRead: Hashable, Sendable {

@@ -47,6 +47,9 @@ package protocol WriteOperation: DataOperation {
     /// If it throws `WrongKind`, it does so before its first change. Any other error comes from `rows`, and stops the replica.
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome
 
+    /// The form in which it travels.
+    var erased: AnyWrite { get }
+
     /// The keyspace notifications for a key that it has written.
     func events(for key: Key) -> [KeyEvent]
 
@@ -96,6 +99,8 @@ package struct OperationCode: Sendable {
     package let hasTime: Bool
     /// For a kind that no migration names: how the ledger's view `log_writes` reads its operands (`migrations/ledger/V0006_log_writes.sql`).
     package var viewSteps: StaticString = ""
+
+    package func kind(ofCollections: UInt8) -> UInt8 { isCollection ? ofCollections : number }
 
     /// The operands follow each other as `operands` names them.
     static func kind(_ number: UInt8, level: UInt16 = 2, hasTime: Bool = false, viewSteps: StaticString = "") -> OperationCode {

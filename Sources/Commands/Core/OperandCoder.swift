@@ -17,21 +17,31 @@ package struct OperandCoder {
         case anchor(time: UInt64)
     }
 
+    /// The layout of collections. The tasks that find keys use it too.
+    fileprivate struct Lists {
+        var keys: [Key] = []
+        var numbers: [Int64] = []
+        var strings: [Bytes] = []
+        var uses: [KeyUse] = []
+    }
+
     private let task: Task
     private let isCollection: Bool
-    fileprivate var writer: ByteWriter = ByteWriter()
+    // Each command is visited several times. What a task does not need stays nil, since even an empty array has to be released.
+    fileprivate var writer: ByteWriter?
+    fileprivate var lists: Lists?
     fileprivate var reader: ByteReader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
     /// The key that stands at the front of the entry, until it has been visited.
     fileprivate var firstKey: Key?
-    fileprivate var keys: ArraySlice<Key> = []
-    fileprivate var numbers: ArraySlice<Int64> = []
-    fileprivate var strings: ArraySlice<Bytes> = []
-    fileprivate var uses: [KeyUse] = []
+    /// How many items of each list `distribute` has handed out.
+    private var taken: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
     fileprivate var byteCount: Int = 0
     /// The first error of decoding. Later operands keep the values that they had.
     fileprivate var failure: CodingError?
 
-    fileprivate init(_ task: Task, _ code: OperationCode) { (self.task, isCollection) = (task, code.isCollection) }
+    @inline(__always) fileprivate init(_ task: Task, _ code: OperationCode, _ lists: Lists? = nil) {
+        (self.task, isCollection, self.lists) = (task, code.isCollection, lists)
+    }
 
     private var isDecoding: Bool { task == .read || task == .distribute }
 
@@ -39,14 +49,14 @@ package struct OperandCoder {
 
     mutating func key(_ key: inout Key, _ access: KeyUse.Access) {
         switch task {
-        case .write: if firstKey.take() == nil { writer.write(counted: key) }
+        case .write: if firstKey.take() == nil { writer?.write(counted: key) }
         case .read: if let first = firstKey.take() { key = first } else { string(&key) }
-        case .collect: keys.append(key)
-        case .distribute: key = present(keys.popFirst()) ?? key
+        case .collect: lists?.keys.append(key)
+        case .distribute: key = present(lists?.keys.next(&taken.keys)) ?? key
         case .measure: byteCount += key.count + 3
         case .findFirstKey: if firstKey == nil { firstKey = key }
-        case .findKeys: if firstKey == nil { firstKey = key } else { keys.append(key) }
-        case .findKeyUses: uses.append(KeyUse(key: key, access: access))
+        case .findKeys: if firstKey == nil { firstKey = key } else if lists?.keys.append(key) == nil { lists = Lists(keys: [key]) }
+        case .findKeyUses: lists?.uses.append(KeyUse(key: key, access: access))
         case .anchor: break
         }
     }
@@ -54,15 +64,15 @@ package struct OperandCoder {
     mutating func keys(_ all: inout [Key], _ access: KeyUse.Access) {
         if task == .measure { return byteCount += all.reduce(isCollection ? 0 : 1) { $0 + $1.count + 3 } }
         guard task == .distribute else { return each(&all, []) { $0.key(&$1, access) } }
-        (all, keys) = (Array(keys), [])
+        all = lists?.keys.rest(&taken.keys) ?? []
     }
 
     mutating func string(_ bytes: inout Bytes) {
         switch task {
-        case .write: writer.write(counted: bytes)
+        case .write: writer?.write(counted: bytes)
         case .read: bytes = read { (reader) throws(CodingError) in try reader.readCounted() } ?? bytes
-        case .collect: strings.append(bytes)
-        case .distribute: bytes = present(strings.popFirst()) ?? bytes
+        case .collect: lists?.strings.append(bytes)
+        case .distribute: bytes = present(lists?.strings.next(&taken.strings)) ?? bytes
         case .measure: byteCount += bytes.count + 3
         case .findFirstKey, .findKeys, .findKeyUses, .anchor: break
         }
@@ -70,8 +80,8 @@ package struct OperandCoder {
 
     mutating func strings(_ all: inout [Bytes]) {
         switch task {
-        case .collect: strings = strings.isEmpty ? all[...] : strings + all
-        case .distribute: (all, strings) = (Array(strings), [])
+        case .collect: if lists?.strings.isEmpty == true { lists?.strings = all } else { lists?.strings += all }
+        case .distribute: all = lists?.strings.rest(&taken.strings) ?? []
         case .write, .read, .measure: each(&all, []) { $0.string(&$1) }
         case .findFirstKey, .findKeys, .findKeyUses, .anchor: break
         }
@@ -79,19 +89,19 @@ package struct OperandCoder {
 
     /// In the layout of collections: a last string that may be left out.
     mutating func trailingString(_ bytes: inout Bytes?) {
-        if task == .distribute { bytes = strings.popFirst() } else if var present = bytes { string(&present) }
+        if task == .distribute { bytes = lists?.strings.next(&taken.strings) } else if var present = bytes { string(&present) }
     }
 
     // MARK: Numbers
 
     mutating func number<Number: FixedWidthInteger>(_ number: inout Number) {
         switch task {
-        case .write: writer.write(number)
+        case .write: writer?.write(number)
         case .read: number = read { (reader) throws(CodingError) in try reader.read(Number.self) } ?? number
-        case .collect: numbers.append(Int64(truncatingIfNeeded: number))
+        case .collect: lists?.numbers.append(Int64(truncatingIfNeeded: number))
         case .distribute:
-            number =
-                present(numbers.popFirst().flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
+            let wide = lists?.numbers.next(&taken.numbers)
+            number = present(wide.flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
         case .measure: byteCount += isCollection ? 8 : Number.bitWidth / 8
         case .findFirstKey, .findKeys, .findKeyUses, .anchor: break
         }
@@ -99,7 +109,7 @@ package struct OperandCoder {
 
     /// In the layout of collections: one of the last numbers, which may be left out.
     mutating func trailingNumber(_ value: inout Int64?) {
-        if task == .distribute { value = numbers.popFirst() } else if var present = value { number(&present) }
+        if task == .distribute { value = lists?.numbers.next(&taken.numbers) } else if var present = value { number(&present) }
     }
 
     mutating func flag(_ flag: inout Bool) {
@@ -136,7 +146,7 @@ package struct OperandCoder {
     /// A list whose items consist of operands. Decoding starts each item from `blank`. In the layout of collections it has to come last.
     mutating func each<Item>(_ items: inout [Item], _ blank: Item, _ operands: (inout OperandCoder, inout Item) -> Void) {
         guard isDecoding else {
-            if task == .write { writer.writeVarint(UInt64(items.count)) }
+            if task == .write { writer?.writeVarint(UInt64(items.count)) }
             if task == .measure, !isCollection { byteCount += 3 }
             // The visit changes copies, so that a shared array is not copied.
             for var item in items { operands(&self, &item) }
@@ -157,7 +167,9 @@ package struct OperandCoder {
         if isDecoding, !condition, failure == nil { failure = .malformed(operand()) }
     }
 
-    fileprivate var isExhausted: Bool { keys.isEmpty && numbers.isEmpty && strings.isEmpty && firstKey?.isEmpty ?? true }
+    fileprivate var isExhausted: Bool {
+        firstKey?.isEmpty ?? true && lists.map { taken == ($0.keys.count, $0.numbers.count, $0.strings.count) } ?? true
+    }
 
     private mutating func present<Value>(_ value: Value?) -> Value? {
         require(value != nil, "an operand")
@@ -168,6 +180,19 @@ package struct OperandCoder {
         guard failure == nil else { return nil }
         do { return try body(&reader) } catch { failure = error }
         return nil
+    }
+}
+
+extension Array {
+    fileprivate func next(_ taken: inout Int) -> Element? {
+        guard taken < count else { return nil }
+        taken += 1
+        return self[taken - 1]
+    }
+
+    fileprivate func rest(_ taken: inout Int) -> [Element] {
+        defer { taken = count }
+        return taken == 0 ? self : Array(self[taken...])
     }
 }
 
@@ -205,26 +230,30 @@ package enum CommandKeys: Hashable, Sendable {
 
 /// What follows from `operands`.
 extension DataOperation {
-    private func visited(_ task: OperandCoder.Task) -> OperandCoder {
-        var (copy, coder) = (self, OperandCoder(task, code))
+    @inline(__always) private func visited(_ task: OperandCoder.Task, _ lists: OperandCoder.Lists? = nil) -> OperandCoder {
+        var copy = self
+        var coder = OperandCoder(task, code, lists)
         copy.operands(&coder)
         return coder
     }
 
+    private var lists: OperandCoder.Lists { visited(.collect, OperandCoder.Lists()).lists ?? OperandCoder.Lists() }
+
     /// Empty if the operation has no key.
     package var firstKey: Key { visited(.findFirstKey).firstKey ?? [] }
 
-    package var keyUses: [KeyUse] { visited(.findKeyUses).uses }
+    package var keyUses: [KeyUse] { visited(.findKeyUses, OperandCoder.Lists()).lists?.uses ?? [] }
 
     /// The keys of a pattern lie between two keys, and a shard that has those two has all.
     package var routedKeys: CommandKeys {
-        var coder = visited(.findKeys)
+        let coder = visited(.findKeys)
+        guard let first = coder.firstKey else { return .none }
+        var others = coder.lists?.keys ?? []
         for pattern in keyPatterns {
             guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { continue }
-            coder.keys += [Key(pattern[..<star]), pattern[..<star] + [255, 255]]
+            others += [Key(pattern[..<star]), pattern[..<star] + [255, 255]]
         }
-        guard let first = coder.firstKey else { return .none }
-        return coder.keys.isEmpty ? .one(first) : .several([first] + coder.keys)
+        return others.isEmpty ? .one(first) : .several([first] + others)
     }
 
     /// The size of the byte form, or a few bytes more.
@@ -239,8 +268,8 @@ extension DataOperation {
 
     /// Its keys, and its other operands that are no numbers.
     package func collected() -> (keys: [Key], strings: [Bytes]) {
-        let coder = visited(.collect)
-        return (Array(coder.keys), Array(coder.strings))
+        let lists = lists
+        return (lists.keys, lists.strings)
     }
 
     /// Writes what follows the code.
@@ -248,17 +277,16 @@ extension DataOperation {
         guard code.isCollection else {
             var (copy, coder) = (self, OperandCoder(.write, code))
             coder.firstKey = withFirstKey ? nil : []
-            swap(&coder.writer, &writer)
+            coder.writer = exchange(&writer, with: ByteWriter())
             copy.operands(&coder)
-            return swap(&coder.writer, &writer)
+            if let filled = coder.writer.take() { writer = filled }
+            return
         }
-        let lists = visited(.collect)
+        let lists = lists
         writer.writeVarint(UInt64(lists.keys.count))
         for key in lists.keys.dropFirst(withFirstKey ? 0 : 1) { writer.write(counted: key) }
-        writer.writeVarint(UInt64(lists.numbers.count))
-        for number in lists.numbers { writer.write(number) }
-        writer.writeVarint(UInt64(lists.strings.count))
-        for string in lists.strings { writer.write(counted: string) }
+        writer.write(list: lists.numbers) { $0.write($1) }
+        writer.write(list: lists.strings)
     }
 
     /// An operation with this one's code and the operands that `reader` has. `firstKey` is nil if they include all keys.
@@ -267,12 +295,10 @@ extension DataOperation {
         if code.isCollection {
             let keyCount = try reader.readVarint()
             guard keyCount > 0 else { throw .malformed("the keys of a command on collections") }
-            if let firstKey { coder.keys.append(firstKey) }
-            while coder.keys.count < keyCount { coder.keys.append(try reader.readCounted()) }
-            let numberCount = try reader.readCount()
-            coder.numbers.reserveCapacity(numberCount)
-            for _ in 0..<numberCount { coder.numbers.append(try reader.read()) }
-            coder.strings = try reader.readList()[...]
+            var keys = firstKey.map { [$0] } ?? []
+            while keys.count < keyCount { keys.append(try reader.readCounted()) }
+            let numbers = try reader.readList { (reader) throws(CodingError) in try reader.read(Int64.self) }
+            coder.lists = OperandCoder.Lists(keys: keys, numbers: numbers, strings: try reader.readList())
         } else {
             coder.firstKey = firstKey
         }

@@ -57,18 +57,8 @@ struct BoundedAnswer {
 ///     9  integers count; each 0 u8 for nil, or 1 u8 and i64. Only commands of feature level 2 have it, and the next one
 ///     10 transaction  0 u8 if a watched key has changed; or 1 u8, count, and each outcome in this form
 ///     11 items    count, and each outcome in this form; four levels deep at most, and one more in a transaction
-extension Outcome {
+extension Outcome: ByteForm {
     package static let version: UInt8 = 1
-
-    package var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: byteCount)
-        write(to: &writer)
-        return writer.bytes
-    }
-
-    package init(bytes: [UInt8]) throws(CodingError) {
-        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in try Outcome(from: &reader) }
-    }
 
     /// The size that counts towards limits on memory: about the size in bytes. It is the same on every replica.
     package var byteCount: Int {
@@ -89,12 +79,10 @@ extension Outcome {
         switch self {
         case .done: break
         case .set(let isApplied, let previous):
-            writer.write(isApplied ? 1 : 0 as UInt8)
+            writer.write(flag: isApplied)
             writer.write(optional: previous)
         case .value(let value): writer.write(optional: value)
-        case .values(let values):
-            writer.writeVarint(UInt64(values.count))
-            for value in values { writer.write(optional: value) }
+        case .values(let values): writer.write(list: values) { $0.write(optional: $1) }
         case .integer(let number): writer.write(number)
         case .page(let next, let keys):
             writer.write(next)
@@ -102,19 +90,14 @@ extension Outcome {
         case .type(let name): writer.write(optional: name.map { [UInt8]($0.utf8) })
         case .failed(let failure): writer.write(failure.rawValue)
         case .integers(let numbers):
-            writer.writeVarint(UInt64(numbers.count))
-            for number in numbers {
-                writer.write(number == nil ? 0 : 1 as UInt8)
+            writer.write(list: numbers) { writer, number in
+                writer.write(flag: number != nil)
                 if let number { writer.write(number) }
             }
         case .transaction(let outcomes):
-            writer.write(outcomes == nil ? 0 : 1 as UInt8)
-            guard let outcomes else { return }
-            writer.writeVarint(UInt64(outcomes.count))
-            for outcome in outcomes { outcome.write(to: &writer) }
-        case .items(let outcomes):
-            writer.writeVarint(UInt64(outcomes.count))
-            for outcome in outcomes { outcome.write(to: &writer) }
+            writer.write(flag: outcomes != nil)
+            if let outcomes { writer.write(list: outcomes) { $1.write(to: &$0) } }
+        case .items(let outcomes): writer.write(list: outcomes) { $1.write(to: &$0) }
         }
     }
 
@@ -129,10 +112,9 @@ extension Outcome {
         guard let kind = Kind(rawValue: number) else { throw .unknownKind(number) }
         switch kind {
         case .done: self = .done
-        case .set: self = .set(isApplied: try Self.flag(&reader, "whether a set was applied"), previous: try reader.readOptional())
+        case .set: self = .set(isApplied: try reader.readFlag("whether a set was applied"), previous: try reader.readOptional())
         case .value: self = .value(try reader.readOptional())
-        case .values:
-            self = .values(try (0..<reader.readCount()).map { _ throws(CodingError) in try reader.readOptional() })
+        case .values: self = .values(try reader.readList { (reader) throws(CodingError) in try reader.readOptional() })
         case .integer: self = .integer(try reader.read())
         case .page: self = .page(next: try reader.read(), keys: try reader.readList())
         case .type:
@@ -145,35 +127,24 @@ extension Outcome {
             guard let failure = CommandFailure(rawValue: code) else { throw .malformed("a failure (\(code))") }
             self = .failed(failure)
         case .integers:
-            var numbers: [Int64?] = []
-            for _ in 0..<(try reader.readCount()) {
-                numbers.append(try Self.flag(&reader, "an optional number") ? reader.read(Int64.self) : nil)
-            }
-            self = .integers(numbers)
+            self = .integers(
+                try reader.readList { (item) throws(CodingError) in try item.readFlag("an optional number") ? item.read() : nil })
         case .transaction:
-            let isApplied = try Self.flag(&reader, "whether a transaction was applied")
+            let isApplied = try reader.readFlag("whether a transaction was applied")
             self = .transaction(isApplied ? try Self.parts(from: &reader, depth: depth) : nil)
         case .items: self = .items(try Self.parts(from: &reader, depth: depth))
         }
     }
 
-    private static func flag(_ reader: inout ByteReader, _ meaning: String) throws(CodingError) -> Bool {
-        let byte = try reader.read(UInt8.self)
-        guard byte <= 1 else { throw .malformed(meaning) }
-        return byte == 1
-    }
-
     private static func parts(from reader: inout ByteReader, depth: Int) throws(CodingError) -> [Outcome] {
         // A forged answer must not take the reader's stack.
         guard depth < depthMax else { throw .malformed("answers in answers") }
-        var outcomes: [Outcome] = []
-        for _ in 0..<(try reader.readCount()) {
+        return try reader.readList { (reader) throws(CodingError) in
             let outcome = try Outcome(from: &reader, depth: depth + 1)
             // Nil also stands for a list that does not exist.
             if case .transaction(_?) = outcome { throw .malformed("a transaction in another one") }
-            outcomes.append(outcome)
+            return outcome
         }
-        return outcomes
     }
 
     private enum Kind: UInt8 {

@@ -27,17 +27,6 @@ package struct RequestKeys {
     }
 }
 
-extension ParsedCommand {
-    package var operation: (any DataOperation)? {
-        switch self {
-        case .read(let read, _): read
-        case .write(let write, _): write
-        case .blocking(let command, _): command.operation
-        case .get, .keyspace, .reply: nil
-        }
-    }
-}
-
 extension KeyPositions.Run {
     fileprivate func indexes(in arguments: Arguments) -> [Int] {
         if isAfterStreams {

@@ -3,7 +3,7 @@ package import Rows
 
 /// Sets the value of a key if a condition holds.
 ///
-/// It takes three words, so an existential holds it without an allocation. The rare options share one box.
+/// The rare options share one box, so that a plain `SET` is cheap to copy.
 package struct SetString: WriteOperation {
     package enum Condition: Hashable, Sendable {
         case always
@@ -99,6 +99,7 @@ package struct SetString: WriteOperation {
 
     package var code: OperationCode { timeToLive == nil ? .kind(1, level: 1) : .kind(19, hasTime: true) }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
+    package var erased: AnyWrite { .set(self) }
     package var briefKey: Key? { key }
 
     package mutating func operands(_ coder: inout OperandCoder) {

@@ -19,9 +19,7 @@ enum LibraryDump {
             return nil
         }
         return try? ByteReader.reading(Array(bytes[mark.count..<bytes.count - 20])) { (reader) throws(CodingError) in
-            var libraries: [FunctionLibrary] = []
-            for library in try reader.readList() { libraries.append(try FunctionLibrary(bytes: library)) }
-            return libraries
+            try reader.readList { (reader) throws(CodingError) in try FunctionLibrary(bytes: reader.readCounted()) }
         }
     }
 }

@@ -1,6 +1,7 @@
 package import ClusterFile
 import Node
 import Paxos
+import Rows
 import ShardState
 import Storage
 

@@ -8,7 +8,7 @@ enum MutationText {
 
     static func of(_ mutation: Mutation) -> String {
         switch mutation {
-        case .write(let write): write.text(keys)
+        case .write(let write): write.operation.text(keys)
         case .removeExpired(let keys): keys.isEmpty ? "say what time it is" : "remove expired \(Self.keys(keys))"
         case .transaction(let transaction): (transaction.reply == nil ? "EXEC " : "EVAL ") + text(transaction)
         case .watchAbsent(let all): "WATCH \(keys(all))"

@@ -1,4 +1,5 @@
 import Commands
+import Rows
 import ShardState
 
 /// Writes that wait at the leader, so that moving keys are copied faster than they change. The later writes of their sessions wait behind

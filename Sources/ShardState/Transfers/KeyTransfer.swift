@@ -48,29 +48,25 @@ extension KeyTransfer.Stage: Comparable {
 }
 
 /// The byte form: the receiver's number + 1, or 0, as a varint; the lower bound; the optional upper one; attempt u64, stage u8, slots u64.
-extension KeyTransfer {
-    package var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: keys.lower.count + (keys.upper?.count ?? 0) + 26)
+extension KeyTransfer: ByteForm {
+    package var byteCount: Int { keys.lower.count + (keys.upper?.count ?? 0) + 26 }
+
+    package func write(to writer: inout ByteWriter) {
         writer.writeVarint(receiver.map { UInt64($0) + 1 } ?? 0)
         writer.write(counted: keys.lower)
         writer.write(optional: keys.upper)
         writer.write(attempt)
         writer.write(stage.rawValue)
         writer.write(slotsBefore)
-        return writer.bytes
     }
 
-    package init(bytes: [UInt8]) throws(CodingError) {
-        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in
-            let number = try reader.readVarint()
-            guard number <= UInt64(UInt32.max) + 1 else { throw .malformed("the number of a shard") }
-            let keys = KeyBounds(lower: try reader.readCounted(), upper: try reader.readOptional())
-            let attempt = try reader.read(UInt64.self)
-            guard let stage = Stage(rawValue: try reader.read()) else { throw .malformed("the stage of a transfer") }
-            return KeyTransfer(
-                receiver: number == 0 ? nil : UInt32(number - 1), keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read()
-            )
-        }
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        let number = try reader.readVarint()
+        guard number <= UInt64(UInt32.max) + 1 else { throw .malformed("the number of a shard") }
+        let (keys, attempt) = (try KeyBounds(from: &reader), try reader.read(UInt64.self))
+        guard let stage = Stage(rawValue: try reader.read()) else { throw .malformed("the stage of a transfer") }
+        self.init(
+            receiver: number == 0 ? nil : UInt32(number - 1), keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read())
     }
 }
 

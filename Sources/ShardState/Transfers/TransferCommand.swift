@@ -97,8 +97,7 @@ extension TransferCommand {
         case .prepare(let attempt, let keys): write(5, nil, attempt, keys: keys)
         case .put(let attempt, let parts, let ignoresExpiry):
             write(ignoresExpiry ? 8 : 6, nil, attempt)
-            writer.writeVarint(UInt64(parts.count))
-            for part in parts { part.write(to: &writer) }
+            writer.write(list: parts) { $1.write(to: &$0) }
         case .open(let attempt, let time, let slotsBefore): write(7, nil, attempt, time, slotsBefore)
         case .libraries(let attempt, let change):
             write(9, nil, attempt)
@@ -118,11 +117,7 @@ extension TransferCommand {
         case 3: self = .handOver(receiver: try reader.read(), attempt: try reader.read())
         case 4: self = .remove(receiver: try reader.read(), after: try reader.read())
         case 5: self = .prepare(attempt: try reader.read(), try KeyBounds(from: &reader))
-        case 6, 8:
-            let attempt = try reader.read(UInt64.self)
-            var parts: [TransferredRow] = []
-            for _ in 0..<(try reader.readCount()) { parts.append(try TransferredRow(from: &reader)) }
-            self = .put(attempt: attempt, parts, ignoresExpiry: number == 8)
+        case 6, 8: self = .put(attempt: try reader.read(), try reader.readList(TransferredRow.init(from:)), ignoresExpiry: number == 8)
         case 7: self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read())
         case 9: self = .libraries(attempt: try reader.read(), try LibraryChange(from: &reader))
         case 10, 11: self = .claim(try KeyBounds(from: &reader), isAwaited: number == 11)
@@ -133,7 +128,7 @@ extension TransferCommand {
 }
 
 extension KeyBounds {
-    fileprivate init(from reader: inout ByteReader) throws(CodingError) {
+    init(from reader: inout ByteReader) throws(CodingError) {
         self.init(lower: try reader.readCounted(), upper: try reader.readOptional())
     }
 }
@@ -164,8 +159,7 @@ extension TransferredRow {
         case .elements(let key, let changes):
             writer.write(4 as UInt8)
             writer.write(counted: key)
-            writer.writeVarint(UInt64(changes.count))
-            for change in changes {
+            writer.write(list: changes) { writer, change in
                 writer.write(counted: change.subkey)
                 writer.write(optional: change.value)
             }
@@ -192,9 +186,8 @@ extension TransferredRow {
             else { throw .malformed("a collection") }
             self = .collection(key: key, collection, expiresAt: try expiry(&reader), isNew: form == 3, modifiedSlot: modifiedSlot)
         case 4 where modifiedSlot == nil:
-            var changes: [ChangedElement] = []
-            for _ in 0..<(try reader.readCount()) {
-                changes.append(ChangedElement(subkey: try reader.readCounted(), value: try reader.readOptional()))
+            let changes = try reader.readList { (reader) throws(CodingError) in
+                ChangedElement(subkey: try reader.readCounted(), value: try reader.readOptional())
             }
             self = .elements(key: key, changes)
         case 5 where modifiedSlot == nil: self = .removed(key: key)

@@ -101,7 +101,11 @@ extension KeyCommand {
 
 extension Mutation {
     private var writes: [any WriteOperation] {
-        if case .write(let write) = self { [write] } else if case .transaction(let transaction) = self { transaction.writes } else { [] }
+        if case .transaction(let transaction) = self {
+            transaction.writes
+        } else {
+            Command.mutation(self).write.map { [$0.operation] } ?? []
+        }
     }
 
     var incrementedKeys: [Key] { writes.filter(\.increments).map(\.firstKey) }

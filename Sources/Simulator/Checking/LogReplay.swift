@@ -1,6 +1,7 @@
 import Commands
 import Linearizability
 import Paxos
+import Rows
 import ShardState
 
 /// Applies a log to a table in memory, as far as the log is known.
@@ -66,9 +67,10 @@ extension Mutation {
     /// operation and its key.
     var effectName: String? {
         switch self {
-        case .write(let write) where write.increments: "increment of " + String(decoding: write.firstKey, as: UTF8.self)
-        case .write(let delete as DeleteKeys) where delete.keys.count == 1: "delete of " + String(decoding: delete.keys[0], as: UTF8.self)
-        case .write(let delete as DeleteIfEqual):
+        case .write(.other(let write)) where write.increments: "increment of " + String(decoding: write.firstKey, as: UTF8.self)
+        case .write(.other(let delete as DeleteKeys)) where delete.keys.count == 1:
+            "delete of " + String(decoding: delete.keys[0], as: UTF8.self)
+        case .write(.other(let delete as DeleteIfEqual)):
             "delete of \(String(decoding: delete.key, as: UTF8.self)) if \(String(decoding: delete.expected, as: UTF8.self))"
         case .transaction(let transaction) where transaction.reply != nil:
             transaction.commands.lazy.compactMap { if case .mutation(let mutation) = $0 { mutation.effectName } else { nil } }.first

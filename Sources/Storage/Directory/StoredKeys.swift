@@ -1,5 +1,6 @@
 import Commands
 import Paxos
+import Rows
 import SQLite
 package import ShardState
 
@@ -58,7 +59,8 @@ package struct StoredKeys: Sendable {
         switch mutation {
         case .transaction(let transaction):
             transaction.writes.flatMap { keys(writtenBy: .write($0)) }
-        case .write(is DeleteKeys), .write(is GetAndDelete), .write(is DeleteIfEqual), .removeExpired, .watchAbsent: []
+        case .write(.other(is DeleteKeys)), .write(.other(is GetAndDelete)), .write(.other(is DeleteIfEqual)), .removeExpired, .watchAbsent:
+            []
         default: mutation.keys.all
         }
     }

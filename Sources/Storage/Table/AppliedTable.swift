@@ -162,7 +162,7 @@ struct AppliedTable: ~Copyable {
     private func isBrief(_ entry: Entry) -> Bool {
         guard case .command(let bytes) = entry.content else { return true }
         guard bytes.count <= Self.briefEntryBytesMax, let command = try? SessionCommand(bytes: bytes) else { return false }
-        guard case .write(let write) = command.mutation, let key = write.briefKey else { return false }
+        guard case .write(let write) = command.mutation, let key = write.operation.briefKey else { return false }
         return rows.holdsString(of: key)
     }
 

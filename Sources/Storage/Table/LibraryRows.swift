@@ -1,3 +1,4 @@
+import Rows
 import SQLite
 import ShardState
 

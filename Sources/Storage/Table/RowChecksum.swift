@@ -1,5 +1,6 @@
 import Hashing
 import Paxos
+import Rows
 import SQLite
 package import ShardState
 

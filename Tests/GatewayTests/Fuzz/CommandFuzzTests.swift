@@ -1,6 +1,7 @@
 import Commands
 import Fuzzing
 import Replica
+import Rows
 import ShardState
 import Testing
 

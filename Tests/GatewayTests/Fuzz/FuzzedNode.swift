@@ -6,6 +6,7 @@ import NIOCore
 import NIOEmbedded
 import Replica
 import Routing
+import Rows
 import ShardState
 import Sharding
 
