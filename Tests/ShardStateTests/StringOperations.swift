@@ -74,7 +74,7 @@ extension Mutation {
     private static func decoded(kind: UInt8, _ key: Key, _ operands: (inout ByteWriter) -> Void) -> Mutation {
         var writer = ByteWriter()
         operands(&writer)
-        guard let blank = Catalog.write(kind, isCollection: false)?.operation else { preconditionFailure("a write of kind \(kind)") }
+        guard let blank = Catalog.write(kind, isCollection: false) else { preconditionFailure("a write of kind \(kind)") }
         do {
             return try ByteReader.reading(writer.bytes) { (reader) throws(CodingError) in
                 .write(try blank.decoded(from: &reader, firstKey: key))

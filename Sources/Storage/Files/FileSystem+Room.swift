@@ -43,10 +43,19 @@ extension FileSystem {
 
     /// Reads a whole file that no connection of this process has open.
     static func readPieces(of path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) {
-        var offset: UInt64 = 0
-        while case let bytes = try FileSystem().read(path, at: offset, count: 1 << 20), !bytes.isEmpty {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw failure("open", path) }
+        defer { close(descriptor) }
+        while true {
+            var isRead = true
+            let bytes = [UInt8](unsafeUninitializedCapacity: 1 << 20) { buffer, count in
+                let got = Glibc.read(descriptor, buffer.baseAddress, buffer.count)
+                isRead = got >= 0
+                count = max(0, got)
+            }
+            guard isRead else { throw failure("read", path) }
+            if bytes.isEmpty { return }
             piece(bytes)
-            offset += UInt64(bytes.count)
         }
     }
 }
