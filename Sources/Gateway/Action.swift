@@ -8,10 +8,10 @@ import ShardState
 enum Action {
     case query(ServiceRequest, ReplyForm)
     case mutation(Mutation, ReplyForm)
-    case blocked(BlockedRequest)
+    indirect case blocked(BlockedRequest)
     /// Remembers which command wrote these keys last.
     case watch([[UInt8]])
-    case execute(QueuedTransaction)
+    indirect case execute(QueuedTransaction)
     case subscription(Gateway.SubscriptionChange, SubscriptionKind)
     case publish(Publication)
     /// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
@@ -22,7 +22,7 @@ enum Action {
     case loadLibrary([UInt8], replaces: Bool)
     /// Collects all keys, page after page.
     case keys(pattern: [UInt8], Database)
-    case administration(AdministrationRequest)
+    indirect case administration(AdministrationRequest)
     case reply(Reply)
     case gathered(GatheredReply, isLast: Bool)
     /// Comes after the replies to all earlier commands.

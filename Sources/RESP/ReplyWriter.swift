@@ -34,8 +34,7 @@ extension ByteBuffer {
 
     package mutating func writeNumber(_ type: StaticString, _ value: Int64) {
         // Nearly every reply has a number, and a `String` of it would cost more than the rest of a short reply.
-        writeWithUnsafeMutableBytes(minimumWritableBytes: 24) { buffer in
-            var line = buffer
+        writeWithUnsafeMutableBytes(minimumWritableBytes: 24) { line in
             var (rest, end) = (value.magnitude, value < 0 ? 2 : 1)
             (line[0], line[1]) = (type.utf8Start[0], UInt8(ascii: "-"))
             let start = end

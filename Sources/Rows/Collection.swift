@@ -63,20 +63,29 @@ extension Collection {
 
     /// Nil for what `bytes` never returns.
     package init?(kind: Kind, bytes: [UInt8]) {
-        guard let numbers = [UInt64](text: bytes), numbers.count >= 3 else { return nil }
+        guard var numbers = [UInt64](text: bytes), numbers.count >= 3 else { return nil }
         self.init(kind: kind, id: numbers[0])
-        (count, hash, details) = (numbers[1], numbers[2], Array(numbers[3...]))
+        (count, hash) = (numbers[1], numbers[2])
+        numbers.removeFirst(3)
+        details = numbers
     }
 }
 
 /// Numbers as text, with a space between two.
 extension [UInt8] {
     package init(numbers: [UInt64]) {
-        self = []
-        reserveCapacity(48)
-        for number in numbers {
-            if !isEmpty { append(UInt8(ascii: " ")) }
-            append(contentsOf: String(number).utf8)
+        // Each write to a collection comes here, and a `String` of a long number would be allocated.
+        self.init(unsafeUninitializedCapacity: 21 * numbers.count) { text, count in
+            for var rest in numbers.reversed() {
+                repeat {
+                    text[count] = UInt8(ascii: "0") + UInt8(rest % 10)
+                    (rest, count) = (rest / 10, count + 1)
+                } while rest > 0
+                text[count] = UInt8(ascii: " ")
+                count += 1
+            }
+            count = Swift.max(0, count - 1)
+            text[..<count].reverse()
         }
     }
 }
@@ -85,6 +94,7 @@ extension [UInt64] {
     /// Nil for what is no such text.
     package init?(text: [UInt8]) {
         self = []
+        reserveCapacity(8)
         var number: UInt64 = 0
         for byte in text {
             if byte == UInt8(ascii: " ") {

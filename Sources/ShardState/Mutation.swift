@@ -1,15 +1,15 @@
 package import Commands
 package import Rows
 
-/// A command that goes through the log. `SessionCommand` describes the byte form.
+/// A command that goes through the log. `SessionCommand` describes the byte form. Large cases are boxed, so that every command is cheap to copy.
 package enum Mutation: Sendable {
     /// A client's write.
     case write(AnyWrite)
-    case transaction(Transaction)
+    indirect case transaction(Transaction)
     /// The leader writes its effects into the log instead. In the log it would have none.
-    case procedure(Procedure)
+    indirect case procedure(Procedure)
     case changeLibraries(LibraryChange)
-    case transfer(TransferCommand)
+    indirect case transfer(TransferCommand)
     /// Removes those of the keys that have expired. The leader proposes it, without a session. Without keys it only advances the log's time.
     case removeExpired(keys: [Key])
     /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.

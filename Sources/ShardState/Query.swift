@@ -1,18 +1,18 @@
 package import Commands
 package import Rows
 
-/// A command that changes nothing.
+/// A command that changes nothing. Large cases are boxed, as in `Mutation`.
 ///
 /// The byte form is the version u8: 1, the kind u8, and the operands in their order, except where `Kind` says otherwise. Numbers are
 /// little-endian, and counts are varints. A key or a pattern is a count of bytes and the bytes; an optional one is 0, or its length + 1 and its
 /// bytes.
 package enum Query: ByteForm, Sendable {
     case get(key: Key)
-    /// Any other read of a client that names its keys. `AnyWrite` says why it is boxed.
+    /// Any other read of a client that names its keys.
     indirect case read(any ReadOperation)
     /// Returns keys with row ids above `after`, ascending by row id. Looks at no more than `count` rows. `pattern` is a Redis glob. With `kind`, only
     /// such keys. Without a database, returns those of all, as they are stored.
-    case scan(after: UInt64, count: Int, pattern: Bytes?, kind: KeyKind? = nil, in: Database? = .first)
+    indirect case scan(after: UInt64, count: Int, pattern: Bytes?, kind: KeyKind? = nil, in: Database? = .first)
     /// How many keys the first database has.
     case count
     /// The same for each database.
@@ -22,7 +22,7 @@ package enum Query: ByteForm, Sendable {
     /// For each key the slot of the command that wrote it last. If it does not exist, its version in `AbsentKeys`, or 0.
     case modifiedSlots(keys: [Key])
     /// A transaction that only reads.
-    case transaction(Transaction)
+    indirect case transaction(Transaction)
     /// The shard's function libraries, each in its byte form.
     case libraries
     /// The rows of keys, as scripts need them: of each the value, the kind of collection (0 for a string), and when it expires (0 for never).
@@ -32,9 +32,9 @@ package enum Query: ByteForm, Sendable {
     /// The transfers of the shard's keys, each in its byte form.
     case transfers
     /// The subkey and the value of each element.
-    case elements(of: UInt64, ElementRange, limit: Int)
+    indirect case elements(of: UInt64, ElementRange, limit: Int)
     /// Only as the first command of a script's effects. It answers nothing.
-    case premises(Premises)
+    indirect case premises(Premises)
     /// The largest id of a row, and the number of rows. One of them changes whenever a key comes or goes.
     case keySet
     /// The shard's `AbsentKeys`, in their byte form.

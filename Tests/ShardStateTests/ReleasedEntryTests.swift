@@ -93,8 +93,16 @@ import Testing
 }
 
 @Suite struct OperationSizeTests {
-    /// An existential holds three words inline. A larger `SetString` would cost each `SET` an allocation.
+    /// An existential holds three words inline. A larger `SetString` would cost an allocation wherever `AnyWrite.operation` is used.
     @Test func aSetFitsIntoAnExistential() { #expect(MemoryLayout<SetString>.size == 24) }
+
+    @Test(arguments: [SetString(key: [1], value: [2, 3]), SetString(key: [1], condition: .ifEqual([4]))])
+    func aSetAnswersLikeAnyOtherWrite(set: SetString) {
+        let (direct, boxed) = (set.erased, AnyWrite.other(set))
+        #expect(direct.byteCount == boxed.byteCount && direct.firstKey == boxed.firstKey && direct.routedKeys == boxed.routedKeys)
+        #expect(direct.isFlush == boxed.isFlush && direct.mayAnswerManyElements == boxed.mayAnswerManyElements)
+        #expect(direct.hasProcedureFallback == boxed.hasProcedureFallback)
+    }
 
     /// The log holds the elements, and not the 12 KiB of registers that they change.
     @Test(arguments: [1, 10, 1_000]) func aHyperLogLogAddIsAboutAsLongAsItsElements(count: Int) throws {

@@ -24,7 +24,9 @@ package enum AnyWrite: Sendable {
     package var hasProcedureFallback: Bool { if case .other(let other) = self { other.hasProcedureFallback } else { false } }
 
     /// With the group's time, if its entry has one.
-    package var byteCount: Int { if case .set(let set) = self { set.entryByteCount } else { operation.entryByteCount } }
+    package var byteCount: Int {
+        if case .set(let set) = self { set.plainByteCount ?? set.entryByteCount } else { operation.entryByteCount }
+    }
 
     /// Writes what follows the kind and the first key of an entry.
     package func writeRest(to writer: inout ByteWriter) {

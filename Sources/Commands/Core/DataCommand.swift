@@ -59,7 +59,11 @@ package enum ParsedCommand: Sendable {
     }
 
     package var hasProcedureFallback: Bool {
-        if case .write(let write, _) = self { write.hasProcedureFallback } else { operation?.hasProcedureFallback ?? false }
+        switch self {
+        case .read(let read, _): read.hasProcedureFallback
+        case .write(let write, _): write.hasProcedureFallback
+        case .get, .blocking, .keyspace, .reply: false
+        }
     }
 }
 

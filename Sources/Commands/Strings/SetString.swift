@@ -97,10 +97,12 @@ package struct SetString: WriteOperation {
 
     private static let previous: ReplyForm = ReplyForm { if case .set(_, let previous) = $0 { .string(previous) } else { nil } }
 
-    package var code: OperationCode { timeToLive == nil ? .kind(1, level: 1) : .kind(19, hasTime: true) }
+    package var code: OperationCode { box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(19, hasTime: true) }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
     package var erased: AnyWrite { .set(self) }
     package var briefKey: Key? { key }
+    /// `byteCount` without a coder, since each command is measured three times. Nil if it has options.
+    var plainByteCount: Int? { box == nil ? key.count + value.count + 11 : nil }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         var options = options

@@ -129,7 +129,10 @@ struct OverlaidRows: Rows {
     private func batched(_ key: HashedKey) -> RowChange? { memory.changes.clearsAllRows ? nil : memory.batches.first?[key] }
 
     /// Whether memory has the key's string, or knows that the key does not exist.
-    func holdsString(of key: [UInt8]) -> Bool { held(HashedKey(key)).map { $0?.kind == nil } ?? false }
+    func holdsString(of key: [UInt8]) -> Bool {
+        let key = HashedKey(key)
+        return cache.hasStringOrNothing(at: key) ?? held(key).map { $0?.kind == nil } ?? false
+    }
 
     /// Nil if the key has expired, or has no row.
     private func existing(_ row: HeldRow?) -> HeldRow? { row.flatMap { isDue($0.keyExpiresAt, at: memory.time) ? nil : $0 } }

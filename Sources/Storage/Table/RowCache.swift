@@ -25,6 +25,9 @@ final class RowCache {
         return .some(entries.values[index].row)
     }
 
+    /// Nil for a cache miss. It does not copy the row.
+    func hasStringOrNothing(at key: HashedKey) -> Bool? { entries.index(of: key).map { entries.values[$0].row?.kind == nil } }
+
     func put(_ row: HeldRow?, at key: HashedKey) {
         byteCount += row?.value.count ?? 0
         if let index = entries.index(of: key) {
