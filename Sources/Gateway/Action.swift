@@ -6,7 +6,8 @@ import ShardState
 
 /// What the gateway has to do for a request.
 enum Action {
-    case query(ServiceRequest, ReplyForm)
+    /// `orElse` is the request, if the read may turn out to need a procedure.
+    case query(ServiceRequest, ReplyForm, orElse: [Bytes]? = nil)
     case mutation(Mutation, ReplyForm)
     indirect case blocked(BlockedRequest)
     /// Remembers which command wrote these keys last.

@@ -28,10 +28,13 @@ extension ClientHandler {
             if isLast { flow.takeNoMore() }
             answer(gathered, client)
         case .hangUp: flow.takeNoMore()
-        case .query(let request, let form):
+        case .query(let request, let form, let words):
             guard let sequence = begin(action, .query, form, client) else { return }
             let tracked = trackedKeys(request, client)
+            let fallback = words.map { procedure($0, keys: request.keys, client) }
             let shard = gateway.service.execute(request) { [self] reply in
+                // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
+                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return run(fallback, sequence) }
                 completed(sequence, reply, isQuery: true)
                 if !tracked.isEmpty { tellChanged(tracked, client) }
             }
@@ -68,11 +71,7 @@ extension ClientHandler {
         case .execute(let transaction): execute(transaction, action, client)
         case .procedure(let request, let keys):
             guard let sequence = begin(action, .procedure, .value, client) else { return }
-            let version = UInt8(client.version.rawValue)
-            // The client's ACL rules may have changed while the request waited, so its user is looked up only now.
-            run(
-                Procedure(requests: [request], database: client.database, replyVersion: version, keys: keys, user: client.restrictedName),
-                sequence)
+            run(procedure(request, keys: keys, client), sequence)
         case .loadScript(let source):
             guard let sequence = begin(action, .query, .value, client) else { return }
             loadScript(source, sequence)
@@ -209,6 +208,12 @@ extension ClientHandler {
 
     // MARK: - Scripts
 
+    /// The client's ACL rules may have changed while the request waited, so its user is looked up only now.
+    private func procedure(_ request: [Bytes], keys: [Key], _ client: ClientState) -> Procedure {
+        let version = UInt8(client.version.rawValue)
+        return Procedure(requests: [request], database: client.database, replyVersion: version, keys: keys, user: client.restrictedName)
+    }
+
     private func run(_ procedure: Procedure, _ sequence: Int) {
         gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
         let shard = gateway.service.execute(.command(.mutation(.procedure(procedure)))) { [self] reply in
@@ -256,14 +261,7 @@ extension ClientHandler {
     // MARK: - Tracking
 
     private func trackedKeys(_ request: ServiceRequest, _ client: ClientState) -> [[UInt8]] {
-        guard client.tracking != nil else { return [] }
-        let keys: [[UInt8]] =
-            switch request {
-            case .command(let command): command.keys.all
-            case .localQuery(let query): query.keys.all
-            default: []
-            }
-        return gateway.reads(keys, client) ? keys : []
+        client.tracking != nil && gateway.reads(request.keys, client) ? request.keys : []
     }
 
     /// A key may have changed after the leader has read it, and before its reply came. So the client gets a second invalidation after the reply.
@@ -304,5 +302,11 @@ extension ClientHandler {
         if let client { gateway.unsubscribeFromAll(client) }
         end(with: "ERR more than \(gateway.limits.subscriberBytesMax) bytes of messages were waiting for this client: it has missed some")
         scheduleProcessing()
+    }
+}
+
+extension ServiceRequest {
+    fileprivate var keys: [Key] {
+        if case .command(let command) = self { command.keys.all } else if case .localQuery(let query) = self { query.keys.all } else { [] }
     }
 }

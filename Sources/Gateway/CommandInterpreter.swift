@@ -42,10 +42,13 @@ final class CommandInterpreter {
     private func perform(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) -> Action {
         if let data = command.data {
             let parsed = try gateway.parse(data, arguments, in: client.database)
-            guard let keys = gateway.keysForProcedure(parsed, isInTransaction: false) else {
-                return Action(parsed, isLocal: client.readsLocally)
+            let action = Action(parsed, isLocal: client.readsLocally)
+            guard parsed.hasProcedureFallback else { return action }
+            if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {
+                return .procedure(CopiedArguments(arguments).all, keys: keys)
             }
-            return .procedure(CopiedArguments(arguments).all, keys: keys)
+            return if case .query(let request, let form, _) = action { .query(request, form, orElse: CopiedArguments(arguments).all) } else
+            { action }
         }
         guard let handler = command.handler else { throw .wrongArity(command.name) }
         do { return try handler(arguments, client, gateway) } catch { throw RequestError(thrown: error) }

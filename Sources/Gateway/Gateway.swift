@@ -201,7 +201,7 @@ extension Gateway {
     func keysForProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }
         let isKnownToGroup = service.featureLevel(of: operation.firstKey) >= operation.code.level
-        let isSendable = operation.byteCount <= limits.commandBytesMax && (operation.isPortable || operation is any ReadOperation)
+        let isSendable = operation.byteCount <= limits.commandBytesMax && !operation.needsProcedure
         return isKnownToGroup && isSendable && !isInTransaction ? nil : operation.routedKeys.all
     }
 }
@@ -213,6 +213,6 @@ extension CommandParser {
     ) {
         self.init(
             keyBytesMax: settings.keyBytesMax, valueBytesMax: settings.valueBytesMax, commandBytesMax: limits.commandBytesMax,
-            wallClockMicroseconds: wallClockMicroseconds, random: random)
+            searchedMembersMax: limits.searchedMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
     }
 }

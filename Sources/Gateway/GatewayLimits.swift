@@ -9,6 +9,8 @@ package struct GatewayLimits: Hashable, Sendable {
     /// The size of one command as it goes to a leader and into the log, in bytes. A larger one is refused. This is less than a message
     /// between nodes may hold, since a new leader must fetch a write within an election timeout.
     package var commandBytesMax = 8 << 20
+    /// The members that a geospatial search looks at on the table's thread, about a millisecond of work. A wider one runs as a procedure.
+    package var searchedMembersMax: Int = 512
     /// Input that may wait behind a waiting command, in bytes. Beyond this, the gateway stops reading from the client.
     package var waitingInputBytesMax = 64 << 10
     /// The unfinished requests of all clients together, in bytes. Small ones are not counted. The client that exceeds the limit gets

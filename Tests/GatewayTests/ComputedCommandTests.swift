@@ -119,6 +119,30 @@ import Testing
         #expect(sent == [isProcedure])
     }
 
+    /// On the table's thread a pipeline of wide searches would stall every client of the shard.
+    @Test(arguments: [512, 513]) func aWideSearchRunsAsAProcedure(memberCount: Int) throws {
+        let client = try TestClient()
+        _ = try client.ask("SELECT", "2")
+        try client.send(request(["GEOADD", "a"] + (0..<memberCount).flatMap { ["10", "50", "m\($0)"] }))
+        let search = ["GEOSEARCH", "a", "FROMLONLAT", "10", "50", "BYRADIUS", "1", "KM", "COUNT", "1"]
+        try client.send(request(search))
+        let procedures = client.service.requests.compactMap { if case .command(.mutation(.procedure(let sent))) = $0 { sent } else { nil } }
+        #expect(procedures.map(\.requests) == (memberCount > 512 ? [[search.map { Array($0.utf8) }]] : []))
+        #expect(procedures.allSatisfy { $0.database.number == 2 && $0.keys == [$0.database.stored(Array("a".utf8))] })
+    }
+
+    @Test func aProcedureSearchesAnyNumberOfMembers() throws {
+        let fill = "for i = 1, 600 do redis.call('GEOADD', 'g', 10, 50, i) end "
+        let search = "return #redis.call('GEOSEARCH', 'g', 'FROMLONLAT', 10, 50, 'BYRADIUS', 1, 'km')"
+        #expect(try ScriptShard().evaluate(fill + search).reply == ":600\r\n")
+    }
+
+    @Test(arguments: [["PFCOUNT"], ["PFMERGE", "a"]], [8, 9]) func aMergeOfManyKeysRunsAsAProcedure(words: [String], keyCount: Int) throws {
+        let client = try TestClient()
+        try client.send(request(words + (0..<keyCount).map { "a\($0)" }))
+        #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [keyCount > 8])
+    }
+
     @Test func aScriptLogsTheValueOfAHyperLogLog() throws {
         let script = "for i = 1, 100 do redis.call('PFADD', 'h', string.rep('x', 100000) .. i) end return redis.call('PFADD', 'h', 'short')"
         let (reply, result) = try ScriptShard().evaluate(script)

@@ -45,6 +45,8 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case notAHyperLogLog = 41
     /// The member around which a geospatial search looks does not exist.
     case noCenterMember = 42
+    /// The read is too much work for the table's thread. The client's node sends it again, as a procedure.
+    case needsProcedure = 43
 
     package var errorText: String {
         switch self {
@@ -76,6 +78,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
         case .notAHyperLogLog: "WRONGTYPE Key is not a valid HyperLogLog string value."
         case .noCenterMember: "ERR could not decode requested zset member"
+        case .needsProcedure: "ERR the search has too many members to look at: nothing happened"
         case .noLibrary: "ERR Library not found"
         case .libraryExists: "ERR Library already exists"
         case .functionExists: "ERR Function already exists"

@@ -11,15 +11,16 @@ package final class CommandParser: Sendable {
     package let valueBytesMax: Int
     /// The largest command that can be sent to a leader and replicated by it.
     package let commandBytesMax: Int
+    let searchedMembersMax: Int
     package let wallClockMicroseconds: @Sendable () -> UInt64
     package let random: @Sendable () -> UInt64
 
     package init(
-        keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
-        random: @escaping @Sendable () -> UInt64
+        keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, searchedMembersMax: Int = .max,
+        wallClockMicroseconds: @escaping @Sendable () -> UInt64, random: @escaping @Sendable () -> UInt64
     ) {
         (self.keyBytesMax, self.valueBytesMax, self.commandBytesMax) = (keyBytesMax, valueBytesMax, commandBytesMax)
-        (self.wallClockMicroseconds, self.random) = (wallClockMicroseconds, random)
+        (self.searchedMembersMax, self.wallClockMicroseconds, self.random) = (searchedMembersMax, wallClockMicroseconds, random)
     }
 
     /// Requires that the arguments have the command's arity.

@@ -20,10 +20,11 @@ package protocol DataOperation: Equatable, Sendable {
     /// Patterns of further keys that it reads. The first `*` of each stands for any bytes.
     var keyPatterns: [Bytes] { get }
 
-    /// False if it calls the C library's `sin`, `log` and the like, whose results differ between machines. It must then stay out of the log.
-    var isPortable: Bool { get }
+    /// Whether it has to run as a procedure. Either it is too much work for the table's thread, or it would enter the log and calls the C
+    /// library's `sin` and the like, whose results differ between machines.
+    var needsProcedure: Bool { get }
 
-    /// Whether the leader runs the request as a procedure if the operation is not portable, or the group's feature level is too low for it.
+    /// Whether the leader can run the request as a procedure: if the operation needs that, or the group's feature level is too low for it.
     var hasProcedureFallback: Bool { get }
 
     // No operation implements these: they follow from `operands`. As requirements they are compiled for each type, without generic calls.
@@ -150,7 +151,7 @@ extension DataOperation {
     package static var commands: [DataCommand] { [] }
     package var variants: [Self] { [self] }
     package var keyPatterns: [Bytes] { [] }
-    package var isPortable: Bool { true }
+    package var needsProcedure: Bool { false }
     package var hasProcedureFallback: Bool { false }
 
     /// `list move` for the type `ListMove`.

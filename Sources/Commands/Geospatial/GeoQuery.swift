@@ -61,7 +61,7 @@ struct GeoQuery: Equatable, Sendable {
         area = isBox ? .box(width: across.number, height: up.number) : .circle(radius: across.number)
     }
 
-    func matches(in rows: some ReadableRows) throws -> Result<[Match], CommandFailure> {
+    func matches(in rows: some ReadableRows, candidatesMax: Int = .max) throws -> Result<[Match], CommandFailure> {
         guard let set = try rows.collection(of: key, .sortedSet) else { return .success([]) }
         let origin: GeoPoint? =
             switch center {
@@ -69,11 +69,14 @@ struct GeoQuery: Equatable, Sendable {
             case .member(let member): try rows.score(of: member, in: set).map(GeoPoint.init)
             }
         guard let origin else { return .failure(.noCenterMember) }
-        var matches: [Match] = []
+        var (matches, room): ([Match], Int) = ([], min(candidatesMax, .max - 1))
         search: for scores in area.cells(around: origin).map(\.scores) {
             let (lower, upper) = (Score(Double(scores.lowerBound)), Score(Double(scores.upperBound)))
-            let range = SortedSetRange(bounds: .scores(.init(kind: .inclusive, value: lower), .init(kind: .exclusive, value: upper)))
+            let bounds = SortedSetRange.Bounds.scores(.init(kind: .inclusive, value: lower), .init(kind: .exclusive, value: upper))
+            let range = SortedSetRange(bounds: bounds, count: Int64(room) + 1)
             guard let candidates = try rows.scoredMembers(in: range, of: set) else { return .failure(.answersTooLarge) }
+            guard candidates.count <= room else { return .failure(.needsProcedure) }
+            room -= candidates.count
             for candidate in candidates {
                 guard let distance = area.distance(origin, GeoPoint(candidate.score)) else { continue }
                 matches.append(Match(member: candidate.member, score: candidate.score, distance: distance))

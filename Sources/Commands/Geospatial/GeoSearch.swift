@@ -4,6 +4,8 @@ import Rows
 /// Returns three values for each match: the member, and the bits of its score and of its distance in metres.
 struct GeoSearch: ReadOperation {
     var query: GeoQuery = GeoQuery()
+    /// A search that has to look at more members fails with `needsProcedure`.
+    var candidatesMax: Int = .max
 
     static let commands: [DataCommand] = [
         command(
@@ -31,19 +33,23 @@ struct GeoSearch: ReadOperation {
     /// Wrong arguments become a reply, so that a transaction goes on after them, as in Redis. A key that is too long aborts it, as for all commands.
     fileprivate static func parse(_ request: CommandRequest, _ syntax: GeoRequest.Syntax, takesStoreOption: Bool) throws -> ParsedCommand {
         _ = try request.keys(1..<(syntax == .searchAndStore ? 3 : 2))
-        do { return try GeoRequest(request, syntax, takesStoreOption: takesStoreOption).command } catch {
+        do { return try GeoRequest(request, syntax, takesStoreOption: takesStoreOption).command(request.parser) } catch {
             return .reply(.error(RequestError(thrown: error).text))
         }
     }
 
     var code: OperationCode { .collection(120, level: 3) }
-    var isPortable: Bool { false }
     var hasProcedureFallback: Bool { true }
+    var inScript: GeoSearch { GeoSearch(query: query) }
 
-    mutating func operands(_ coder: inout OperandCoder) { query.operands(&coder) }
+    mutating func operands(_ coder: inout OperandCoder) {
+        coder.number(&candidatesMax)
+        coder.require(candidatesMax >= 0, "the limit of a geospatial search")
+        query.operands(&coder)
+    }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        switch try query.matches(in: rows) {
+        switch try query.matches(in: rows, candidatesMax: candidatesMax) {
         case .success(let matches): .values(matches.flatMap { [$0.member, $0.score.bytes, Score($0.distance).bytes] })
         case .failure(let failure): .failed(failure)
         }
@@ -64,7 +70,7 @@ struct GeoSearchStore: ComputedWrite {
     ) { try GeoSearch.parse($0, .searchAndStore, takesStoreOption: false) }
 
     var code: OperationCode { .collection(121, level: 3) }
-    var isPortable: Bool { false }
+    var needsProcedure: Bool { true }
     var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -163,7 +169,7 @@ private struct GeoRequest {
         area = isBox ? .box(width: lengths[0], height: lengths[1]) : .circle(radius: lengths[0])
     }
 
-    var command: ParsedCommand {
+    func command(_ parser: CommandParser) -> ParsedCommand {
         if let destination {
             return .write(GeoSearchStore(destination: destination, storesDistance: storesDistance, unit: unit, query: query), .integer)
         }
@@ -173,7 +179,7 @@ private struct GeoRequest {
                     reply(values[$0], Score(bytes: values[$0 + 1] ?? []), distance: Score(bytes: values[$0 + 2] ?? []).number)
                 })
         }
-        return .read(GeoSearch(query: query), form)
+        return .read(GeoSearch(query: query, candidatesMax: parser.searchedMembersMax), form)
     }
 
     private func reply(_ member: Bytes?, _ score: Score, distance: Double) -> Reply {

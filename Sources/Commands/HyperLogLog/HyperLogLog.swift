@@ -32,7 +32,9 @@ struct HyperLogLog: Hashable {
     }
 
     mutating func merge(_ other: HyperLogLog) {
-        for index in registers.indices { registers[index] = max(registers[index], other.registers[index]) }
+        registers.withUnsafeMutableBufferPointer { own in
+            for (index, register) in other.registers.enumerated() { own[index] = max(own[index], register) }
+        }
     }
 
     /// The estimator of Otmar Ertl ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), as in Redis. It uses
@@ -103,10 +105,13 @@ extension HyperLogLog {
         switch form {
         case .dense:
             guard body.count == Self.denseBytes else { return nil }
-            for index in registers.indices {
-                let offset = body.startIndex + index * 6 / 8
-                let next = offset + 1 < body.endIndex ? UInt16(body[offset + 1]) << 8 : 0
-                registers[index] = UInt8((UInt16(body[offset]) | next) >> UInt16(index * 6 % 8) & 63)
+            // Three bytes hold four registers, the lowest bits first.
+            registers.withUnsafeMutableBufferPointer { registers in
+                for group in 0..<Self.registerCount / 4 {
+                    let start = Self.headerBytes + 3 * group
+                    let bits = Int(bytes[start]) | Int(bytes[start + 1]) << 8 | Int(bytes[start + 2]) << 16
+                    for index in 0..<4 { registers[4 * group + index] = UInt8(bits >> (6 * index) & 63) }
+                }
             }
         case .sparse:
             var (index, offset) = (0, body.startIndex)
@@ -137,13 +142,13 @@ extension HyperLogLog {
     }
 
     private var denseBody: Bytes {
-        var body = Bytes(repeating: 0, count: Self.denseBytes)
-        for (index, register) in registers.enumerated() {
-            let (offset, bits) = (index * 6 / 8, UInt16(register) << UInt16(index * 6 % 8))
-            body[offset] |= UInt8(truncatingIfNeeded: bits)
-            if bits > 255 { body[offset + 1] |= UInt8(bits >> 8) }
+        Bytes(unsafeUninitializedCapacity: Self.denseBytes) { body, count in
+            for group in 0..<Self.registerCount / 4 {
+                let bits = (0..<4).reduce(0) { $0 | Int(registers[4 * group + $1]) << (6 * $1) }
+                for index in 0..<3 { body[3 * group + index] = UInt8(truncatingIfNeeded: bits >> (8 * index)) }
+            }
+            count = Self.denseBytes
         }
-        return body
     }
 
     /// Runs of equal registers; nil if that is too long, or can't say how large they are.

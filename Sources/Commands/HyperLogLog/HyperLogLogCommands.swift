@@ -44,6 +44,7 @@ struct HyperLogLogCount: ReadOperation {
     ) { .read(HyperLogLogCount(keys: try $0.keys(from: 1)), .integer) }
 
     var code: OperationCode { .collection(131, level: 3) }
+    var needsProcedure: Bool { keys.count > HyperLogLog.mergedKeysMax }
     var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }
@@ -65,6 +66,7 @@ struct HyperLogLogMerge: ComputedWrite {
     ) { .write(HyperLogLogMerge(destination: try $0.key(1), sources: try $0.keys(from: 2), valueBytesMax: $0.parser.valueBytesMax), .ok) }
 
     var code: OperationCode { .collection(132, level: 3) }
+    var needsProcedure: Bool { sources.count > HyperLogLog.mergedKeysMax }
     var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -82,6 +84,9 @@ struct HyperLogLogMerge: ComputedWrite {
 }
 
 extension HyperLogLog {
+    /// On the table's thread. Each key costs 12 KiB to read and 16,384 registers to merge.
+    fileprivate static let mergedKeysMax: Int = 8
+
     /// Nil if a key has a string of another form.
     fileprivate init?(merging keys: [Key], in rows: some ReadableRows) throws {
         self.init()

@@ -13,7 +13,7 @@ enum Feature: Int, CaseIterable {
     /// The features that a command has by its name.
     static func of(_ command: [String]) -> [Feature] {
         switch command[0] {
-        case "PFADD", "PFCOUNT", "GEOADD", "GEOHASH": [.computed]
+        case "PFADD", "PFCOUNT", "GEOADD", "GEOHASH", "GEOSEARCH": [.computed]
         case "HPEXPIRE", "HPTTL": [.hash, .fieldExpiry]
         case "PEXPIRE", "PTTL": [.keyExpiry]
         case "SET" where command.contains("PX"), "MSETEX" where command.contains("PX"): [.string, .keyExpiry]

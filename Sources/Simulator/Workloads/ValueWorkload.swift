@@ -49,13 +49,15 @@ final class ValueWorkload: NodeWorkload {
         let reused = program.random.pick(values).key
         let isFree = !attempted.contains("\(database) \(reused)") && !reused.hasSuffix("long")
         let key = isFree ? reused : space.key(tag, family: program.random.below(space.run.plan.familyCount))
+        let search = ["GEOSEARCH", "FROMLONLAT", "10", "50", "BYRADIUS", "9", "KM"]
         let kinds: [(write: [String], read: [String], expected: [String])] = [
             (["SET", tag], ["GET"], [tag]), (["SETBIT", "70", "1"], ["BITCOUNT"], ["1"]),
             (["HSET", "f", tag, "g", "2"], ["HGETALL"], ["f", tag, "g", "2"]), (["SADD", tag, "m"], ["SMEMBERS"], [tag, "m"]),
             (["ZADD", "1.5", tag], ["ZRANGE", "0", "-1", "WITHSCORES"], [tag, "1.5"]),
             (["RPUSH", tag, "e"], ["LRANGE", "0", "-1"], [tag, "e"]),
             (["XADD", "7-1", "f", tag], ["XRANGE", "-", "+"], ["7-1", "f", tag]), (["PFADD", "one", "two"], ["PFCOUNT"], ["2"]),
-            (["GEOADD", "10", "50", tag], ["ZRANGE", "0", "-1"], [tag]),
+            // A search of two members runs as a procedure.
+            (["GEOADD", "10", "50", tag], search, [tag]), (["GEOADD", "10", "50", tag, "10.01", "50", "m"], search, [tag, "m"]),
         ]
         let kind = program.random.pick(kinds)
         attempted.insert("\(database) \(key)")

@@ -67,6 +67,7 @@ struct SimulationLimits {
             (shard.writesMax, shard.queriesMax) = (usual.shard.writesMax, usual.shard.queriesMax)
             storage.logBytesMax = usual.storage.logBytesMax
         }
+        gateway.searchedMembersMax = 1
         shard.movedElementsMax = random.pick(isWide ? [256, 16, 16] : [256, 16, 4, 4])
         // With a small α, a new configuration governs before the run ends.
         group.alpha = plan.hasMoves ? 64 : max(group.alpha, 64)
