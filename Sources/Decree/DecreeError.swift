@@ -45,7 +45,7 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
             .libraryExists,
             .functionExists, .fieldNotAnInteger, .fieldNotADecimal, .scoreNotANumber, .scoresNotNumbers, .indexOutOfRange, .noGroup,
             .groupExists, .streamIDTooSmall, .streamBehindLast, .streamBehindRemoved, .streamCountTooSmall, .streamFull,
-            .streamMissing, .notAHyperLogLog, .noCenterMember:
+            .streamMissing, .notAHyperLogLog, .noCenterMember, .needsProcedure:
             self.init(.refused, "the command can't be carried out: \(failure)")
         }
     }
