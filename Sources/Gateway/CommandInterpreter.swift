@@ -47,8 +47,8 @@ final class CommandInterpreter {
             if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {
                 return .procedure(CopiedArguments(arguments).all, keys: keys)
             }
-            return if case .query(let request, let form, _) = action { .query(request, form, orElse: CopiedArguments(arguments).all) } else
-            { action }
+            guard case .query(let request, let form, _) = action else { return action }
+            return .query(request, form, orElse: CopiedArguments(arguments).all)
         }
         guard let handler = command.handler else { throw .wrongArity(command.name) }
         do { return try handler(arguments, client, gateway) } catch { throw RequestError(thrown: error) }
