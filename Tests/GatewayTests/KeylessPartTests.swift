@@ -18,6 +18,15 @@ import Testing
         return replies.replacing("\r\n", with: " ")
     }
 
+    @Test func aFlushThatWasQueuedBeforeASplitIsRefused() throws {
+        let client = try TestClient()
+        _ = try client.ask("MULTI")
+        #expect(try client.ask("FLUSHDB") == "+QUEUED\r\n")
+        client.service.shardCount = 2
+        #expect(try client.ask("EXEC").hasPrefix("-CROSSSHARD"))
+        #expect(client.service.requests.isEmpty)
+    }
+
     @Test(arguments: [("PUBLISH news m", ":0", 2), ("PING", "+PONG", 2), ("ECHO e", "$1 e", 2), ("CLIENT GETNAME", "$-1", 1)])
     func aKeylessCommandStaysInItsTransaction(command: String, reply: String, underWay: Int) throws {
         let replies = try replies(to: ["MULTI", "SET a 1", command, "EXEC", "MULTI", "INCR a", "EXEC"], underWay: underWay)
