@@ -171,7 +171,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 else { continue }
                 var changes: KeyChanges?
                 if reportsChanges, case .write(let write) = command.mutation, write.code.isCollection {
-                    changes = KeyChanges(write.operation.keyUses.map { KeyChange(key: $0.key, events: write.operation.events(for: $0.key)) })
+                    changes = KeyChanges(
+                        write.operation.keyUses.map { KeyChange(key: $0.key, events: write.operation.events(for: $0.key)) })
                 }
                 applied.append(AppliedCommand(session: command.session, sequence: command.sequence, outcome: outcome, changes: changes))
             }
