@@ -53,6 +53,21 @@ import Testing
         #expect(replica.ledger.commitCount == before, "nothing is left to do")
     }
 
+    /// No commit comes that would bring a checkpoint.
+    @Test func whatAnIdleLedgerWritesReachesItsFile() throws {
+        var limits = Self.limits()
+        limits.ledgerCheckpointFrames = 1
+        let replicas = Replicas(limits: limits)
+        let replica = try filled(replicas, through: 40)
+        replicas.executor.runDelayed()
+        replica.ledger.compact(upTo: Slot(11), durableUpTo: Slot(40))
+        replicas.executor.runDelayed()
+        #expect(try rows(replicas) == "12|40|29\n11")
+        // This reader ignores the write-ahead log.
+        #expect(try shell("file:\(replicas.ledgerPath)?immutable=1", "SELECT compacted_up_to FROM acceptor") == "11")
+        replica.close()
+    }
+
     @Test func onlyWhatIsDurableAndChosenGoes() throws {
         let replica = try replicas.open(recorder)
         replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 40), chosenUpTo: Slot(30)))
