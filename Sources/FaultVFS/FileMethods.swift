@@ -23,7 +23,6 @@ struct FaultFile {
         }
         return Unmanaged<OpenFile>.fromOpaque(handle).takeUnretainedValue()
     }
-
 }
 
 /// Runs `body` on the file's handle. What it throws becomes SQLite's code for `operation`.

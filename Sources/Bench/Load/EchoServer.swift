@@ -83,5 +83,4 @@ package final class EchoServer {
     }
 
     package static let ok = Array("+OK\r\n".utf8)
-
 }

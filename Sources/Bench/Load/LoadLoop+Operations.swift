@@ -55,5 +55,4 @@ extension LoadLoop {
         }
         offer(connection, now)
     }
-
 }

@@ -139,5 +139,4 @@ actor MapFollower {
         if map != shown { await runtime.show(map) }
         shown = map
     }
-
 }

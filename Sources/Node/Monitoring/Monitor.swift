@@ -8,7 +8,6 @@ import StatusPage
 
 /// Answers the requests to a node's HTTP port. It is confined to that port's event loop, and asks the node's loops for their reports.
 final class Monitor {
-
     private struct PeerError: Error, CustomStringConvertible {
         let description: String
     }

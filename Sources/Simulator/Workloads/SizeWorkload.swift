@@ -130,5 +130,4 @@ final class SizeWorkload: NodeWorkload {
             "#!lua name=large\nredis.register_function('large', function() return 1 end)\n-- ", to: commandBytesMax * percent / 100)
         _ = try send(Request(keyless: ["FUNCTION", "LOAD", "REplace", source]), isWithin: percent < 50 ? true : nil, program, connection)
     }
-
 }

@@ -36,5 +36,4 @@ package struct Agenda {
 
     /// Cancels all events.
     package mutating func removeAll() { heap = [] }
-
 }
