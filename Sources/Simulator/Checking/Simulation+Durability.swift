@@ -29,9 +29,9 @@ extension Simulation {
         return votes[ordinal].isChosen(row) && votes[ordinal].isQuorum(holders, at: slot)
     }
 
-    /// When the ledger reports a write as synced, its whole write-ahead log has to be on stable storage.
+    /// When the ledger reports a write as synced, every commit in its write-ahead log has to be on stable storage.
     func checkIsSynced(_ ordinal: Int, _ node: SimulatedNode) {
-        guard !node.disk.isSynced(ledgerPath(ofShard: ordinal) + "-wal") else { return }
+        guard node.life?.shards[ordinal].areCommitsSynced != true else { return }
         fail("durability: \(node.id)/\(cluster.shards[ordinal].name) says that a write is synced, and a loss of power would take it")
     }
 

@@ -96,7 +96,9 @@ extension Simulation {
         note("\(node.id) ← #\(number) \(request.input) \(request.key)\(request.isLocal ? " locally" : "")")
         life.perform { [unowned life, unowned self] in
             router.execute(request.serviceRequest) { answer in
-                let isElsewhere = isStale && answer == .outcome(.failed(.keysElsewhere))
+                // A replica that lags at the first feature level knows of no transfers, so its node can't find the keys either.
+                let isBehind = isStale || life.shards.contains { $0.openServer?.featureLevel == FeatureLevel.first.rawValue }
+                let isElsewhere = isBehind && answer == .outcome(.failed(.keysElsewhere))
                 if isElsewhere { self.count("refused for a stale map") }
                 let reply = isElsewhere ? ServiceReply.failed(.unavailable("the keys have moved")) : request.reply(answer)
                 if life.isOver { return self.fail("answers: #\(number) is answered by a process that has ended") }

@@ -20,6 +20,8 @@ final class ShardLife {
     private var threads: [VirtualThread] = []
     private var writerThread: VirtualThread?
     private var commitUnderWay: LedgerWrite?
+    /// The ledger's number of commits when its whole write-ahead log was last on stable storage.
+    private var syncedCommitCount: Int?
     private var powerLossCheck = PowerLossCheck()
     /// Up to here the ledger may be compacted.
     private var compactionAllowed = Slot.none
@@ -145,7 +147,13 @@ final class ShardLife {
     }
 
     /// Checks compaction, but only while the ledger may change its compacted slot or the table that it names.
+    /// An attempt that met a full disk leaves frames of no commit. They stay unsynced if the next write changes no page.
+    var areCommitsSynced: Bool { isLogSynced || syncedCommitCount != nil && syncedCommitCount == stores?.ledger.commitCount }
+
+    private var isLogSynced: Bool { node.disk.isSynced(ledgerPath + "-wal") }
+
     private func inspectLedger() {
+        if isLogSynced { syncedCommitCount = stores?.ledger.commitCount }
         guard isInstalling || compactionAllowed > powerLossCheck.points.compactedUpTo else { return }
         do {
             let problem = try simulation.peek(at: node) {
