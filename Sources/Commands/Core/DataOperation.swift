@@ -27,7 +27,7 @@ package protocol DataOperation: Equatable, Sendable {
     /// Whether the leader can run the request as a procedure: if the operation needs that, or the group's feature level is too low for it.
     var hasProcedureFallback: Bool { get }
 
-    // No operation implements these: they follow from `operands`. As requirements they are compiled for each type, without generic calls.
+    // These follow from `operands`. As requirements they are compiled for each type, without generic calls.
     var firstKey: Key { get }
     var routedKeys: CommandKeys { get }
     var byteCount: Int { get }
