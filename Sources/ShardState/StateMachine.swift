@@ -176,7 +176,14 @@ package struct StateMachine: Hashable, Sendable {
             return premises == nil ? .transaction(nil) : .failed(.outOfOrder)
         }
         if let premises, try !holds(premises, transaction.expected, in: rows) { return .failed(.outOfOrder) }
-        var staged = StagedRows(over: rows, at: premises?.time)
+        let (outcome, changes) = try stage(transaction, slot: slot, over: rows)
+        try changes?.commit(to: &rows, slot: slot)
+        return outcome
+    }
+
+    /// The changes come without their base. Otherwise the commit would copy all that the table has in memory.
+    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedRows<MemoryRows>?) {
+        var staged = StagedRows(over: rows, at: transaction.premises?.time)
         var outcomes: [Outcome] = []
         var byteCount = 0
         for command in transaction.commands {
@@ -189,11 +196,10 @@ package struct StateMachine: Hashable, Sendable {
             // A later command may delete the key again.
             if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
             if transaction.reply == nil { byteCount += outcome.byteCount }
-            guard byteCount <= min(Outcome.transactionBytesMax, answerBytesMax) else { return .failed(.answersTooLarge) }
+            guard byteCount <= min(Outcome.transactionBytesMax, answerBytesMax) else { return (.failed(.answersTooLarge), nil) }
             outcomes.append(outcome)
         }
-        try staged.commit(to: &rows, slot: slot)
-        return transaction.reply.map { .value($0) } ?? .transaction(outcomes)
+        return (transaction.reply.map { .value($0) } ?? .transaction(outcomes), staged.withoutBase())
     }
 
     private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
