@@ -38,6 +38,11 @@ package protocol TablePort: AnyObject {
     func apply(_ entries: [SlottedEntry])
     /// Answered by `answers`, in the order of the queries.
     func read(_ queries: [Query], at time: ReadTime)
+    /// Answers a short read on the caller's thread, as of everything that was handed over. Nil if the table is busy, if the read needs the file or
+    /// more than some microseconds, or if the answer would be `expiryPending`. Nothing has happened then.
+    func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome?
+    /// Runs the job on the table's thread, in order with entries and reads; answered by `jobDone`.
+    func run(_ job: any TableJob)
     /// Asks for keys that have expired at this time, for the leader to have them deleted; answered by `expiry`. Each key is named once.
     /// From the first such call on, `expiry` also reports a key that expires earlier than was said last.
     /// With `fromStart` the table names earlier keys again. Each new ballot needs that, since the last one may not have deleted them.
@@ -48,7 +53,15 @@ package protocol TablePort: AnyObject {
     func hashRows(at slot: Slot)
 }
 
+/// Work that reads a table's rows with plain calls. It keeps its own results.
+package protocol TableJob: Sendable {
+    /// Must not keep `rows`: the table's next write would copy all that it has in memory. Throws only the errors of `rows`.
+    func run(on rows: any ReadableRows, _ machine: StateMachine) throws
+}
+
 extension TablePort {
+    package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { nil }
+
     package func reportChanges(_ isWanted: Bool) {}
 
     /// Reads as of the log's time.
@@ -181,6 +194,7 @@ package enum StorageEvent: Sendable {
     /// Comes before `answers`: the queries whose answer is `expiryPending`, in their order.
     case pendingQueries([Query])
     case expiry(TableExpiry)
+    case jobDone
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.
     case tableDurable(upTo: Slot)
     /// The free disk space has fallen below the reserve, or is above it again.

@@ -312,7 +312,7 @@ final class Replica {
                 if case .failed(.expiryPending) = outcome { postpone(reads.takeRead()) } else { finish(reads.takeRead(), outcome) }
             }
             if reads.takeConfirmationWanted() { step(.confirmationWanted) }
-        case .hashed, .rowsHashed, .tableDurable, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused: break
+        case .hashed, .rowsHashed, .tableDurable, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused, .jobDone: break
         }
     }
 

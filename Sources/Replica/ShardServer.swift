@@ -189,7 +189,7 @@ package final class ShardServer: CommandExecutor {
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
             replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots, of: replica.group, at: timing.now)
-        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .expiry, .roomChanged, .snapshotInstalled: break
+        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .expiry, .roomChanged, .snapshotInstalled, .jobDone: break
         }
         deliverLocal()
         timing.requestIteration()

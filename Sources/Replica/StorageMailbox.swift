@@ -94,7 +94,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         case .ledgerCommitted: commits
         case .applied: applied
         case .ledgerEntries, .hashed, .rowsHashed, .answers, .pendingQueries, .expiry, .tableDurable, .roomChanged, .snapshotOffered,
-            .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused:
+            .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone:
             true
         }
     }

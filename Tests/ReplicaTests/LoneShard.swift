@@ -186,6 +186,14 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
             server.completed(.answers(queries.map { (try? machine.answer($0, from: rows, at: time.time)) ?? .done }))
         }
     }
+
+    func run(_ job: any TableJob) {
+        pending.append { [unowned self] in
+            try? job.run(on: rows, machine)
+            server.completed(.jobDone)
+        }
+    }
+
     func findExpired(at time: UInt64, fromStart: Bool) {
         pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, next: nil, expired: []))) }
     }

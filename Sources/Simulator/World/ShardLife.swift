@@ -235,6 +235,9 @@ extension ShardLife: LedgerPort, TablePort {
     }
 
     func read(_ queries: [Query], at time: ReadTime) { stores?.table.read(queries, at: time) }
+    func run(_ job: any TableJob) { stores?.table.run(job) }
+
+    func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { stores?.table.answerAtOnce(query, at: time) }
     func reportChanges(_ isWanted: Bool) { stores?.table.reportChanges(isWanted) }
     func findExpired(at time: UInt64, fromStart: Bool) { stores?.table.findExpired(at: time, fromStart: fromStart) }
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }

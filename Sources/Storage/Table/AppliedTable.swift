@@ -155,7 +155,7 @@ struct AppliedTable: ~Copyable {
         switch work {
         case .read(let queries, _): return queries.allSatisfy { if case .get(let key) = $0 { rows.holdsString(of: key) } else { false } }
         case .apply(let entries): return entries.allSatisfy { isBrief($0.entry) }
-        case .replay, .findExpired, .rolledForward, .call: return false
+        case .replay, .job, .findExpired, .rolledForward, .call: return false
         }
     }
 
@@ -219,6 +219,16 @@ struct AppliedTable: ~Copyable {
             throw failure(error)
         }
         return answers
+    }
+
+    borrowing func run(_ job: any TableJob) throws(StorageError) {
+        do {
+            rows.beginReading()
+            try job.run(on: rows, machine)
+            try rows.endReading()
+        } catch {
+            throw failure(error)
+        }
     }
 
     // MARK: Expiry

@@ -62,6 +62,11 @@ package final class TableStore: TablePort, Sendable {
         executor.enqueue { [self] in take([.read(queries, time)]) }
     }
 
+    package func run(_ job: any TableJob) {
+        noteUse()
+        executor.enqueue { [self] in take([.job(job)]) }
+    }
+
     /// Does brief work on the caller's thread if no other work waits. Two thread switches would take longer.
     private func runInline(_ work: TableWork, count: Int) -> Bool {
         guard count <= AppliedTable.briefCountMax else { return false }
@@ -181,6 +186,9 @@ package final class TableStore: TablePort, Sendable {
                 let answers = try table.answers(queries, at: time, pending: &pending)
                 if !pending.isEmpty { after.events.append(.pendingQueries(pending)) }
                 after.events.append(.answers(answers))
+            case .job(let job):
+                try table.run(job)
+                after.events.append(.jobDone)
             case .findExpired(let time, let fromStart): after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart)))
             case .rolledForward(let slot):
                 try table.unmap()
@@ -216,6 +224,7 @@ enum TableWork: Sendable {
     /// Entries whose commands need no answer.
     case replay([SlottedEntry])
     case read([Query], ReadTime)
+    case job(any TableJob)
     case findExpired(UInt64, fromStart: Bool)
     /// Everything that a start has left is applied. The file was mapped for that.
     case rolledForward(to: Slot)

@@ -127,5 +127,7 @@ final class SimulatedTable: TablePort {
         }
     }
 
+    /// These simulations have no scripts.
+    func run(_ job: any TableJob) {}
     func hashRows(at slot: Slot) {}
 }
