@@ -4,6 +4,14 @@ import Routing
 import Rows
 import ShardState
 
+/// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
+struct ProcedureRequest {
+    let words: [Bytes]
+    /// The script that `words` name by its hash.
+    var source: Procedure.Source?
+    let keys: [Key]
+}
+
 /// What the gateway has to do for a request.
 enum Action {
     /// `orElse` is the request, if the read may turn out to need a procedure.
@@ -15,8 +23,7 @@ enum Action {
     indirect case execute(QueuedTransaction)
     case subscription(Gateway.SubscriptionChange, SubscriptionKind)
     case publish(Publication)
-    /// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
-    case procedure([Bytes], keys: [Key])
+    indirect case procedure(ProcedureRequest)
     /// Keeps the source if it can be compiled.
     case loadScript([UInt8])
     /// Defines functions.

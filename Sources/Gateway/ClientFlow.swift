@@ -3,8 +3,10 @@
 package struct ClientFlow {
     /// Neighbouring commands of one kind are under way together. One of another kind waits for all of them.
     package enum Kind {
-        case query, mutation
-        /// A script, or a transaction with scripts.
+        case query
+        /// A write, or a command that goes through the log to keep its order with writes (`PipelineOrder`).
+        case mutation
+        /// A script, or a transaction with scripts, in a pipeline that has nothing else.
         case procedure
         /// Waits for all earlier commands, and all later ones wait for it.
         case alone
@@ -33,7 +35,10 @@ package struct ClientFlow {
     private let waitingInputBytesMax: Int
 
     package private(set) var pause = Pause.input
-    private var kind = Kind.query
+    /// Of the commands that are under way.
+    var kind = Kind.query
+    /// How many of those are procedures.
+    var procedureCount: Int = 0
     /// Commands with the service.
     package private(set) var underway = 0
     /// Requests behind this one are not looked at.
@@ -84,7 +89,7 @@ package struct ClientFlow {
         if takenCount - takenBefore >= outstandingMax { return .yielding }
         if isLastTaken { return .end }
         if hasNext, underway > 0 { return .kind }
-        if kind == .procedure, underway >= Self.proceduresMax { return .outstanding }
+        if procedureCount >= Self.proceduresMax { return .outstanding }
         return owedReplies >= outstandingMax ? .outstanding : nil
     }
 

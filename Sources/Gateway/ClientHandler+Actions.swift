@@ -29,12 +29,13 @@ extension ClientHandler {
             answer(gathered, client)
         case .hangUp: flow.takeNoMore()
         case .query(let request, let form, let words):
+            if case .command(.query(let query)) = request, words == nil, client.tracking == nil, read(query, form, client) { return }
             guard let sequence = begin(action, .query, form, client) else { return }
             let tracked = trackedKeys(request, client)
-            let fallback = words.map { procedure($0, keys: request.keys, client) }
+            let fallback = words.map { procedure(ProcedureRequest(words: $0, keys: request.keys), client) }
             let shard = gateway.service.execute(request) { [self] reply in
                 // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
-                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return run(fallback, sequence) }
+                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return order.sendFallback(fallback, sequence) }
                 completed(sequence, reply, isQuery: true)
                 if !tracked.isEmpty { tellChanged(tracked, client) }
             }
@@ -58,6 +59,9 @@ extension ClientHandler {
             blocked = command
             command.begin()
         case .acknowledged(let reply): answer(after: .query, action, client) { [reply] }
+        case .publish(let publication) where order.hasWrites && flow.kind == .mutation:
+            guard let sequence = begin(action, .mutation, .value, client) else { return }
+            order.hold(publication, sequence)
         case .publish(let publication): answer(after: .query, action, client) { [.integer(Int64(gateway.publish(publication)))] }
         // In RESP2 a message must not come before the reply to an earlier command.
         case .subscription(let change, let kind): answer(after: .alone, action, client) { gateway.change(change, kind, of: client) }
@@ -69,9 +73,9 @@ extension ClientHandler {
                 completed(sequence, watched(keys, reply, client, number: number), isQuery: true)
             }
         case .execute(let transaction): execute(transaction, action, client)
-        case .procedure(let request, let keys):
-            guard let sequence = begin(action, .procedure, .value, client) else { return }
-            run(procedure(request, keys: keys, client), sequence)
+        case .procedure(let request):
+            guard let sequence = begin(action, kind(ofProcedureFor: request.keys.first), .value, client) else { return }
+            order.take(procedure(request, client), sequence)
         case .loadScript(let source):
             guard let sequence = begin(action, .query, .value, client) else { return }
             loadScript(source, sequence)
@@ -93,15 +97,38 @@ extension ClientHandler {
         }
     }
 
+    /// Returns false if the read has to take the usual way. With other commands under way, an answer at once would overtake them.
+    private func read(_ query: Query, _ form: ReplyForm, _ client: ClientState) -> Bool {
+        if flow.underway == 0 {
+            guard let (outcome, shard) = gateway.service.answerAtOnce(query), flow.begin(.query) else { return false }
+            completed(appendSlot(.read, form, client, shard: shard), .outcome(outcome), isQuery: true)
+            return true
+        }
+        guard order.logsRead(of: query.keys.all) else { return false }
+        order.willJoinWrites()
+        guard flow.begin(.mutation) else { return false }
+        order.hold(query, appendSlot(.read, form, client))
+        return true
+    }
+
+    private func kind(ofProcedureFor key: Key?) -> ClientFlow.Kind {
+        flow.underway > 0 && flow.kind == .mutation && order.keepsOrder(key) ? .mutation : .procedure
+    }
+
     /// The sequence number of a command's reply; nil where the command must wait.
-    private func begin(_ action: Action, _ kind: ClientFlow.Kind, _ form: ReplyForm, _ client: ClientState) -> Int? {
+    private func begin(_ action: Action, _ kind: ClientFlow.Kind, _ form: ReplyForm, _ client: ClientState, isReadOnly: Bool = false) -> Int? {
+        if kind == .mutation { order.willJoinWrites() }
         guard flow.begin(kind) else {
             next = action
             return nil
         }
+        if kind == .mutation { order.willWrite() }
+        return appendSlot(CommandKind(action, isReadOnly: isReadOnly), form, client)
+    }
+
+    private func appendSlot(_ kind: CommandKind, _ form: ReplyForm, _ client: ClientState, shard: Int? = nil) -> Int {
         let command = CommandUnderway(
-            startedAt: takenAt, kind: CommandKind(action, kind), ordinal: client.lastCommand?.ordinal ?? 0, request: copy)
-        copy = nil
+            startedAt: takenAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: shard, request: copy.take())
         return ring.append(ReplyRing.Slot(form: form, version: client.version, answer: .waiting, isSilent: isSilent, command: command))
     }
 
@@ -139,23 +166,24 @@ extension ClientHandler {
         return .outcome(.done)
     }
 
-    /// A transaction that only reads travels as a query, and has to keep its order with the writes around it like one.
+    /// A transaction that only reads keeps its order with the writes around it like any read.
     private func execute(_ queued: QueuedTransaction, _ action: Action, _ client: ClientState) {
         guard let interpreter else { return }
         let parts = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
         let writes = parts.contains { if case .command(.mutation, _) = $0 { true } else { false } }
         let isPlain = !parts.contains(where: \.isDeferred)
-        let kind: ClientFlow.Kind = queued.hasScripts ? .procedure : writes ? .mutation : isPlain ? .query : .alone
-        guard let sequence = begin(action, kind, .transaction, client) else { return }
         let watched = client.watched
+        let keys = (queued.key.map { [$0] } ?? []) + watched.map(\.key)
+        let isLogged = writes || isPlain && !queued.hasScripts && order.logsRead(of: keys)
+        let kind = queued.hasScripts ? kind(ofProcedureFor: keys.first) : isLogged ? .mutation : isPlain ? .query : .alone
+        guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }
         client.unwatch()
         if queued.hasScripts {
             let version = UInt8(client.version.rawValue)
-            return run(
-                Procedure(
-                    watched: watched, requests: queued.requests.map(\.all), database: client.database, isTransaction: true,
-                    replyVersion: version,
-                    keys: (queued.key.map { [$0] } ?? []) + watched.map(\.key), user: client.restrictedName), sequence)
+            let procedure = Procedure(
+                watched: watched, requests: queued.requests.map(\.all), sources: queued.sources, database: client.database,
+                isTransaction: true, replyVersion: version, keys: keys, user: client.restrictedName)
+            return order.take(procedure, sequence)
         }
         let commands = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         // A split may have come since the commands were queued.
@@ -168,9 +196,10 @@ extension ClientHandler {
         guard !commands.isEmpty || !watched.isEmpty else {
             return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
         }
-        let isReadOnly = transaction.isReadOnly
-        let command: Command = isReadOnly ? .query(.transaction(transaction)) : .mutation(.transaction(transaction))
-        let shard = gateway.service.execute(.command(command)) { [self] in completed(sequence, $0, of: parts, isQuery: isReadOnly) }
+        let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
+        let shard = gateway.service.execute(.command(command)) { [self] in
+            completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
+        }
         ring.set(shard: shard, of: sequence)
     }
 
@@ -209,23 +238,10 @@ extension ClientHandler {
     // MARK: - Scripts
 
     /// The client's ACL rules may have changed while the request waited, so its user is looked up only now.
-    private func procedure(_ request: [Bytes], keys: [Key], _ client: ClientState) -> Procedure {
-        let version = UInt8(client.version.rawValue)
-        return Procedure(requests: [request], database: client.database, replyVersion: version, keys: keys, user: client.restrictedName)
-    }
-
-    private func run(_ procedure: Procedure, _ sequence: Int) {
-        gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
-        let shard = gateway.service.execute(.command(.mutation(.procedure(procedure)))) { [self] reply in
-            gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
-            guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
-                return completed(sequence, reply, isQuery: false)
-            }
-            for publication in answer.publications { _ = gateway.publish(publication) }
-            flow.completed()
-            answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
-        }
-        ring.set(shard: shard, of: sequence)
+    private func procedure(_ request: ProcedureRequest, _ client: ClientState) -> Procedure {
+        Procedure(
+            requests: [request.words], sources: request.source.map { [$0] } ?? [], database: client.database,
+            replyVersion: UInt8(client.version.rawValue), keys: request.keys, user: client.restrictedName)
     }
 
     private func loadScript(_ source: [UInt8], _ sequence: Int) {

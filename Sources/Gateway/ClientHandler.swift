@@ -12,8 +12,8 @@ import Replica
 ///     socket ← reply buffer  ←  ReplyRing (in order)  ←──┘
 ///
 /// Requests are taken one after the other. Neighbouring mutations are handed to the service without waiting for each
-/// other, neighbouring queries likewise; between a mutation and a query all earlier commands are answered first, so
-/// that a pipeline reads its own writes and never its later ones.
+/// other, neighbouring queries likewise. A pipeline reads its own writes and never its later ones: either `PipelineOrder`
+/// sends a query along with the writes, or all commands of the other kind are answered first.
 package final class ClientHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = ByteBuffer
@@ -28,6 +28,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     var flow: ClientFlow
     /// Taken from the input, and waiting for commands of the other kind.
     var next: Action?
+
+    private(set) lazy var order: PipelineOrder = PipelineOrder(self)
 
     var ring = ReplyRing()
     /// When the request that is being taken was taken, and a copy of it for as long as it is not answered.
@@ -155,6 +157,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         isScheduled = false
         guard context != nil else { return }
         takeRequests()
+        order.release()
         flush()
         countHeld()
         // A flush may have ended it.

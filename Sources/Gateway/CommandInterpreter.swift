@@ -45,7 +45,7 @@ final class CommandInterpreter {
             let action = Action(parsed, isLocal: client.readsLocally)
             guard parsed.hasProcedureFallback else { return action }
             if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {
-                return .procedure(CopiedArguments(arguments).all, keys: keys)
+                return .procedure(ProcedureRequest(words: CopiedArguments(arguments).all, keys: keys))
             }
             guard case .query(let request, let form, _) = action else { return action }
             return .query(request, form, orElse: CopiedArguments(arguments).all)

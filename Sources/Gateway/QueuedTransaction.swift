@@ -1,5 +1,6 @@
 import Commands
 import RESP
+import Rows
 import ShardState
 
 /// What a client has sent since `MULTI`.
@@ -19,8 +20,11 @@ struct QueuedTransaction {
     }
 
     private(set) var requests: [CopiedArguments] = []
-    /// The requests as the client sent them, for the ACL checks. `EVALSHA` has become `EVAL` in `requests`.
+    /// The requests as the client sent them, for the ACL checks. `EVAL` has become `EVALSHA` in `requests`.
     private(set) var sentRequests: [CopiedArguments] = []
+    /// The scripts that the requests call, each once.
+    private(set) var sources: [Procedure.Source] = []
+    private var hashes: Set<Bytes> = []
     /// Then the shard's leader carries the whole transaction out.
     private(set) var hasScripts = false
     private(set) var byteCount = 0
@@ -31,6 +35,14 @@ struct QueuedTransaction {
     /// A command was refused, so `EXEC` carries nothing out.
     var isAborted = false
 
+    mutating func append(_ request: ProcedureRequest, sentAs sent: CopiedArguments) {
+        append(CopiedArguments(request.words), sentAs: sent, keys: request.keys, isScript: true)
+        guard let source = request.source, !isAborted, hashes.insert(source.hash).inserted else { return }
+        sources.append(source)
+        // `EVAL` has been counted with its source.
+        if let text = source.text, text.count > sent.byteCount { byteCount += text.count }
+    }
+
     mutating func append(_ request: CopiedArguments, sentAs sent: CopiedArguments? = nil, keys: [[UInt8]], isScript: Bool = false) {
         // An aborted transaction keeps no further request, or its memory would have no limit.
         if !isAborted {
@@ -38,7 +50,7 @@ struct QueuedTransaction {
             sentRequests.append(sent ?? request)
         }
         key = key ?? keys.first
-        byteCount += request.byteCount + 16
+        byteCount += (sent ?? request).byteCount + 16
         if isScript { hasScripts = true }
     }
 }

@@ -51,6 +51,9 @@ struct ReplyRing {
         return true
     }
 
+    /// Whether all earlier replies have been written.
+    func isFirst(_ sequence: Int) -> Bool { count > 0 && sequence == head }
+
     /// Returns what has been answered.
     mutating func fill(_ sequence: Int, with answer: Answer) -> CommandUnderway? {
         invariant(isWaiting(sequence), "a command is answered once")

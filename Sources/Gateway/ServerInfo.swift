@@ -6,6 +6,7 @@ import Routing
 import Rows
 import ShardState
 import Sharding
+import Scripting
 import Synchronization
 
 /// Writes the reply to `INFO`.
@@ -74,7 +75,7 @@ final class ServerInfo {
         let counters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
         let subscriberCount = loops.reduce(0) { $0 + $1.subscriberCount }
         let tracking = shared.clients.withLock { (clientCount: $0.tracking.modes.count, keyCount: $0.tracking.keyCount) }
-        let scriptCount = shared.scripts.withLock { $0.count }
+        let scriptCount = gateway.scripts.cache.count
         let databaseSizes = shared.databaseSizes.withLock { $0 }
         return [
             (

@@ -63,8 +63,7 @@ struct TransactionQueue {
         do throws(RequestError) {
             let request = try ScriptCommands.request(arguments, reference, client, gateway)
             try checkTogether(request.keys)
-            client.transaction?.append(
-                CopiedArguments(request.all), sentAs: CopiedArguments(arguments), keys: request.keys, isScript: true)
+            client.transaction?.append(request, sentAs: CopiedArguments(arguments))
         } catch {
             guard error == .noScript else { throw error }
             client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)

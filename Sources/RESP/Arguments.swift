@@ -54,10 +54,22 @@ package struct CopiedArguments: Sendable {
     private let bytes: [UInt8]
     private let spans: [ArgumentSpan]
 
-    package init(_ arguments: Arguments) { self.init((0..<arguments.count).map(arguments.copy)) }
+    package init(_ arguments: Arguments) { self.init(count: arguments.count) { arguments[$0] } }
+
+    package init(count: Int, argument: (Int) -> UnsafeRawBufferPointer) {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity((0..<count).reduce(0) { $0 + argument($1).count })
+        spans = (0..<count).map { index in
+            let start = bytes.count
+            bytes += argument(index)
+            return ArgumentSpan(start: UInt32(start), count: UInt32(bytes.count - start))
+        }
+        self.bytes = bytes
+    }
 
     package init(_ arguments: [[UInt8]]) {
         var bytes: [UInt8] = []
+        bytes.reserveCapacity(arguments.reduce(0) { $0 + $1.count })
         spans = arguments.map { argument in
             bytes += argument
             return ArgumentSpan(start: UInt32(bytes.count - argument.count), count: UInt32(argument.count))

@@ -1,3 +1,4 @@
+package import Commands
 package import Paxos
 package import Rows
 package import ShardState
@@ -8,8 +9,14 @@ package protocol CommandExecutor: AnyObject {
     var featureLevel: UInt16 { get }
 
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void)
+    /// A linearizable answer to a client's short read, if this thread can give it at once. Nothing has happened otherwise.
+    func answerAtOnce(_ query: Query) -> Outcome?
     func reportChanges(_ isWanted: Bool)
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
+}
+
+extension CommandExecutor {
+    package func answerAtOnce(_ query: Query) -> Outcome? { nil }
 }
 
 /// This node's client of a shard: it sends commands to the leader, retries, and answers each one once. `Routing` implements it.

@@ -44,7 +44,9 @@ final class KeyExpiry {
     // MARK: The group's time
 
     /// Nil while this replica does not know the time.
-    var time: UInt64? { clock.time(at: timing.now) }
+    var time: UInt64? { time(at: timing.now) }
+
+    func time(at now: Instant) -> UInt64? { clock.time(at: now) }
 
     /// Heartbeats carry the group's time. Their replies and promises carry the sender's wall clock.
     func addingClock(to envelope: Envelope) -> Envelope {
@@ -72,7 +74,7 @@ final class KeyExpiry {
 
     // MARK: Deleting expired keys
 
-    func clientRequested() { lastRequestAt = timing.now }
+    func clientRequested(at now: Instant) { lastRequestAt = now }
 
     /// The group's time at which the next search is due. Nil while the search waits for an event.
     private var searchDueAt: UInt64? {

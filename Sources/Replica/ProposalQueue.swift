@@ -7,25 +7,53 @@ struct Proposal {
     let session: SessionID
     let sequence: UInt64
     var command: [UInt8]
+    /// Set for a procedure that has not run yet. It keeps its position in the queue, and nothing behind it is proposed.
+    var call: ProcedureCall?
+    /// Ascends along the log's order for the proposals that `LogTail` knows, and is 0 for the others.
+    var number: UInt64 = 0
 }
 
-/// The commands that a leader has taken and not yet proposed. A split can hold back the writes of its keys (`WriteThrottle`), and
-/// an exclusive script can hold back all later writes (`WriteHold`).
+/// The commands that a leader has taken and its table has not been given, in the log's order. A split can hold back the writes of its keys
+/// (`WriteThrottle`), a slow script the later commands of its session, and an exclusive script all later writes (`WriteHold`).
 final class ProposalQueue {
+    /// What becomes of a procedure in the queue.
+    enum Resolution {
+        case entry([UInt8])
+        /// It is answered, and leaves the queue.
+        case gone
+        /// It leaves the queue, and the later commands of its session wait for `resume`.
+        case slow
+        /// It stays as it is.
+        case open
+    }
+
+    /// Those that have their slots.
+    private var proposed: Deque<(slot: Slot, proposal: Proposal)> = []
+    /// What `take` has returned last. Each is nil if it is an answer from `unlogged`.
+    private var taken: [Proposal?] = []
     private var queued: Deque<Proposal> = []
     private(set) var throttled: ThrottledWrites = ThrottledWrites()
+    /// For each session with a slow procedure, the commands behind it.
+    private var parked: [(session: SessionID, proposals: Deque<Proposal>)] = []
+    var unlogged: UnloggedReads = UnloggedReads()
     /// How many of `queued` may be proposed while a script's hold lasts.
     private var admittedCount: Int?
+    private var lastNumber: UInt64 = 0
     private(set) var byteCount: Int = 0
+    private(set) var procedureCount: Int = 0
 
-    var count: Int { queued.count + throttled.count }
-    /// Throttled writes do not count: they need no iteration of the event loop.
-    var hasWork: Bool { !queued.isEmpty }
+    /// Of those that have no slot yet.
+    var count: Int { parked.reduce(queued.count + throttled.count) { $0 + $1.proposals.count } }
+    /// Writes that wait for something else do not count: they need no iteration of the event loop.
+    var hasWork: Bool { !queued.isEmpty && queued[0].call == nil }
 
-    func add(_ proposal: Proposal, isEffects: Bool) {
+    func add(_ proposal: Proposal) {
         byteCount += proposal.command.count
-        if isEffects || !throttled.hold(proposal) { enqueue(proposal, isEffects: isEffects) }
+        if proposal.call != nil { procedureCount += 1 }
+        if !throttled.hold(proposal) { append(proposal) }
     }
+
+    private func append(_ proposal: Proposal) { if !park(proposal) { queued.append(proposal) } }
 
     /// Adds a command of the leader itself, which has no session and is lost with the leadership. No split holds it back, since reads may wait
     /// for the time that it logs.
@@ -41,42 +69,135 @@ final class ProposalQueue {
         return true
     }
 
-    /// The last command may go beyond `byteRoom`.
+    /// The last command may go beyond `byteRoom`. The caller has to propose them, and to call `assign`.
     func take(atMost countMax: Int, byteRoom: Int) -> [[UInt8]] {
-        let count = min(countMax, queued.count, admittedCount ?? .max)
-        guard count > 0 else { return [] }
-        let before = byteCount
         var commands: [[UInt8]] = []
-        commands.reserveCapacity(count)
-        while commands.count < count, before - byteCount < byteRoom {
-            let proposal = queued.removeFirst()
-            byteCount -= proposal.command.count
-            commands.append(proposal.command)
+        commands.reserveCapacity(min(countMax, queued.count))
+        var room = byteRoom
+        while commands.count < countMax, room > 0, hasWork, admittedCount != 0 {
+            if !unlogged.isEmpty, let answer = unlogged.takeEntry(before: queued[0]) {
+                commands.append(answer.command)
+                taken.append(nil)
+            } else {
+                let proposal = queued.removeFirst()
+                byteCount -= proposal.command.count
+                admittedCount? -= 1
+                commands.append(proposal.command)
+                taken.append(proposal)
+            }
+            room -= commands[commands.count - 1].count
         }
-        admittedCount? -= commands.count
         return commands
     }
 
-    func removeAll() -> Deque<Proposal> {
-        throttle([])
-        defer { (queued, byteCount) = ([], 0) }
-        return queued
+    /// `entries` begin with the commands that were taken last.
+    func assign(_ entries: [SlottedEntry]) {
+        for case (let proposal?, let entry) in zip(taken, entries) { proposed.append((entry.slot, proposal)) }
+        taken.removeAll(keepingCapacity: true)
     }
 
-    /// A script's effects pass the writes that it holds back, but no command of their own session.
-    private func enqueue(_ proposal: Proposal, isEffects: Bool) {
-        guard isEffects, let admitted = admittedCount else { return queued.append(proposal) }
+    func tableWasGiven(upTo slot: Slot) { while let first = proposed.first?.slot, first <= slot { proposed.removeFirst() } }
+
+    /// Forgets everything, and returns what had no slot.
+    func removeAll() -> [Proposal] {
+        throttle([])
+        defer { (proposed, queued, parked, unlogged, byteCount, procedureCount) = ([], [], [], UnloggedReads(), 0, 0) }
+        if isHeld { admittedCount = 0 }
+        return queued + parked.flatMap(\.proposals)
+    }
+
+    // MARK: Procedures
+
+    /// The number of the first proposal that the table has not been given; nil if `LogTail` knows none of those.
+    var firstNumber: UInt64? { (proposed.first?.proposal.number ?? queued.first?.number).flatMap { $0 == 0 ? nil : $0 } }
+
+    /// Numbers and returns the proposals that `LogTail` does not know, up to the last procedure that no hold keeps back. With `all`, it
+    /// knows none.
+    func number(all: Bool) -> [Proposal] {
+        guard let last = queued.prefix(admittedCount ?? queued.count).lastIndex(where: { $0.call != nil }) else { return [] }
+        var numbered: [Proposal] = []
+        func number(_ proposal: inout Proposal) {
+            guard all || proposal.number == 0 else { return }
+            lastNumber += 1
+            proposal.number = lastNumber
+            numbered.append(proposal)
+        }
+        let firstProposed = all ? 0 : proposed.lastIndex { $0.proposal.number != 0 } ?? 0
+        for index in firstProposed..<proposed.count { number(&proposed[index].proposal) }
+        for index in 0...last { number(&queued[index]) }
+        return numbered
+    }
+
+    /// Asks what becomes of each procedure, in their order. `LogTail` knows the proposals up to the number `reached`.
+    func resolve(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) {
+        guard let start = queued.firstIndex(where: { $0.call != nil }) else { return }
+        let rest = Array(queued[start...])
+        queued.removeLast(rest.count)
+        let admitted = admittedCount ?? 0
+        for (offset, var proposal) in rest.enumerated() {
+            if proposal.number > reached { proposal.number = 0 }
+            if !park(proposal), resolve(&proposal, resolution) {
+                queued.append(proposal)
+            } else if start + offset < admitted {
+                admittedCount? -= 1
+            }
+        }
+    }
+
+    /// Returns whether the proposal stays in the queue.
+    private func resolve(_ proposal: inout Proposal, _ resolution: (Proposal, ProcedureCall) -> Resolution) -> Bool {
+        guard let call = proposal.call else { return true }
+        var entry: [UInt8]?
+        switch resolution(proposal, call) {
+        case .open: return true
+        case .entry(let command): entry = command
+        case .gone: break
+        case .slow: parked.append((proposal.session, []))
+        }
+        procedureCount -= 1
+        byteCount += (entry?.count ?? 0) - proposal.command.count
+        (proposal.command, proposal.call) = (entry ?? [], nil)
+        return entry != nil
+    }
+
+    private func park(_ proposal: Proposal) -> Bool {
+        guard let index = parked.firstIndex(where: { $0.session == proposal.session }) else { return false }
+        var proposal = proposal
+        proposal.number = 0
+        parked[index].proposals.append(proposal)
+        return true
+    }
+
+    /// A slow procedure's effects pass the writes that it holds back, but no command of their own session.
+    func add(effects proposal: Proposal) {
+        byteCount += proposal.command.count
+        guard let admitted = admittedCount else { return queued.append(proposal) }
         let behindOwn = queued.lastIndex { $0.session == proposal.session }.map { $0 + 1 } ?? 0
         let index = min(max(admitted, behindOwn), queued.count)
         queued.insert(proposal, at: index)
         admittedCount = index + 1
     }
 
+    /// Takes out the command behind the session's slow procedure, if it is a procedure that is wanted.
+    func takeParked(of session: SessionID, where isWanted: (ProcedureCall) -> Bool) -> ProcedureCall? {
+        guard let index = parked.firstIndex(where: { $0.session == session }), let call = parked[index].proposals.first?.call,
+            isWanted(call)
+        else { return nil }
+        byteCount -= parked[index].proposals.removeFirst().command.count
+        procedureCount -= 1
+        return call
+    }
+
+    /// The session's slow procedure has ended.
+    func resume(_ session: SessionID) {
+        if let index = parked.firstIndex(where: { $0.session == session }) { queued += parked.remove(at: index).proposals }
+    }
+
     // MARK: Holds
 
     /// Writes of these keys wait from now on. An empty list releases all writes.
     func throttle(_ keys: [KeyBounds]) {
-        for proposal in throttled.use(keys) { queued.append(proposal) }
+        for proposal in throttled.use(keys) { append(proposal) }
     }
 
     var isHeld: Bool { admittedCount != nil }

@@ -27,7 +27,7 @@ final class Replica {
     private var elections: ElectionGate
 
     let proposals: ProposalQueue
-    private var sessions: SessionOrder = SessionOrder()
+    var sessions: SessionOrder = SessionOrder()
     private var pacing: ProposalPacing = ProposalPacing()
     let log: ReplicaLog
     private var feed: TableFeed
@@ -98,48 +98,53 @@ final class Replica {
 
     // MARK: Writes
 
-    /// Whether `propose` would take a command that the session has sent after `previous`.
-    func follows(_ previous: UInt64, of session: SessionID) -> Bool { sessions.follows(previous, of: session, under: status.leads) }
-
     /// Whether a read of the table sees every command that no script holds back.
-    var isDrained: Bool { proposals.isDrained && status.isReadable && !status.hasOpenProposals && status.chosenUpTo <= feed.handedUpTo }
+    var isDrained: Bool { proposals.isDrained && status.isReadable && !status.hasOpenProposals && isTableCurrent }
 
-    /// Returns whether the command will be proposed. That requires that this replica leads, and has taken the session's previous command.
-    @discardableResult func propose(
-        from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], isEffects: Bool = false
-    ) -> Bool {
-        func refuse(_ refusal: Refusal) -> Bool {
-            onAnswer(.refused(origin, session, sequence, refusal))
-            return false
-        }
+    /// Whether the table has been given all that is chosen.
+    var isTableCurrent: Bool { status.chosenUpTo <= feed.handedUpTo }
+
+    var hasProposalRoom: Bool { proposals.count < limits.proposalsMax }
+
+    /// Takes a command if this replica leads, and has taken the session's previous one. A procedure comes with its `call`.
+    func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil) {
+        func refuse(_ refusal: Refusal) { onAnswer(.refused(origin, session, sequence, refusal)) }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
-        expiry.clientRequested()
+        expiry.clientRequested(at: timing.now)
         let lookup = sessions.lookUp(session, under: ballot)
         // The first copy's outcome also answers this retry. Otherwise retries would fill the window of a leader without followers.
-        if sessions.isInFlight(sequence, of: lookup) { return false }
+        if sessions.isInFlight(sequence, of: lookup) { return }
         guard sessions.follows(previous, of: lookup) else { return refuse(.notLeader(nil)) }
-        guard !status.refusesWrites || !SessionCommand.needsRoom(command) else { return refuse(.diskFull) }
-        guard proposals.count < limits.proposalsMax, proposals.byteCount + command.count <= limits.proposalBytesMax else {
-            return refuse(.busy)
-        }
-        guard limits.admits(proposal: command, at: status.level) else { return refuse(.busy) }
+        guard hasProposalRoom else { return refuse(.busy) }
+        if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
         var command = command
-        // The effects of a procedure have their time already.
-        guard isEffects || expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
-        addAnswerLimit(to: &command, for: origin, isEffects: isEffects)
-        sessions.proposed(sequence, of: lookup)
-        proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command), isEffects: isEffects)
+        if call == nil {
+            guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
+            addAnswerLimit(to: &command, for: origin)
+        }
+        sessions.proposed(sequence, of: lookup, isLogged: call == nil)
+        proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
         timing.requestIteration()
-        return true
+    }
+
+    /// Nil if there is room for the command. A procedure needs room on the disk only if it turns out to write.
+    func refusal(of command: [UInt8], isProcedure: Bool = false) -> Refusal? {
+        if status.refusesWrites, !isProcedure, SessionCommand.needsRoom(command) { return .diskFull }
+        if isProcedure, proposals.procedureCount >= limits.proceduresMax { return .busy }
+        return proposals.byteCount + command.count <= limits.proposalBytesMax && limits.admits(proposal: command, at: status.level) ? nil : .busy
+    }
+
+    /// Refuses a procedure that was taken. The session's later commands fail in the log, since they name it as their `previous`.
+    func refuse(_ call: ProcedureCall, _ refusal: Refusal) {
+        if call.ballot == status.leads { sessions.endRun(of: call.id.session) }
+        onAnswer(.refused(call.origin, call.id.session, call.id.sequence, refusal))
     }
 
     /// Writes the size limit of the answer into the command. A node with a table gets the answer from there, so no message has to carry it.
-    /// The effects of a script answer with its reply. Under a lower limit, their commands would act differently from what the script has seen.
-    private func addAnswerLimit(to command: inout [UInt8], for origin: NodeID, isEffects: Bool) {
+    private func addAnswerLimit(to command: inout [UInt8], for origin: NodeID) {
         guard status.level >= .third, SessionCommand.needsAnswerLimit(command) else { return }
         let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        let limit = hasTable || isEffects ? Outcome.bytesMax : limits.remoteAnswerBytesMax
-        SessionCommand.add(answerBytesMax: UInt32(clamping: limit), to: &command)
+        SessionCommand.add(answerBytesMax: UInt32(clamping: hasTable ? Outcome.bytesMax : limits.remoteAnswerBytesMax), to: &command)
     }
 
     /// Proposes a command of the leader itself.
@@ -183,12 +188,27 @@ final class Replica {
     func read(_ query: Query, for id: QueryID) {
         guard reads.count < limits.readsMax else { return onAnswer(.readRefused(id, .busy)) }
         guard let ballot = status.leads, status.isReadable else { return onAnswer(.readRefused(id, notLeader)) }
-        expiry.clientRequested()
         let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot)
+        expiry.clientRequested(at: read.arrivedAt)
         // A follower may have acknowledged a write that is chosen, but is not durable here yet and therefore not applied.
         if !reads.hasWaiting, status.chosenUpTo <= feed.handedUpTo { return start(query, read) }
         reads.wait(query, read, for: status.chosenUpTo)
         timing.requestIteration()
+    }
+
+    /// The same without a queue or another thread. Nil unless this replica has a lease, and its table has the answer in memory.
+    func answerAtOnce(_ query: Query) -> Outcome? {
+        guard status.isReadable, isTableCurrent, let now = nowUnderLease else { return nil }
+        expiry.clientRequested(at: now)
+        return table.answerAtOnce(query, at: readTime(at: now))
+    }
+
+    /// The present moment, if this replica leads and no other one can.
+    var nowUnderLease: Instant? {
+        updateLease()
+        watchClocks()
+        let now = timing.now
+        return status.leads != nil && readStatus.leaseHolds(at: now) ? now : nil
     }
 
     /// Reads this replica's table with bounded staleness. Keys expire by the group's time or, with `atLogTime`, by the log's.
@@ -213,11 +233,11 @@ final class Replica {
     private func handOverReads() {
         guard reads.hasGathered else { return }
         feedTable()
-        reads.handOver(to: table, at: readTime)
+        reads.handOver(to: table, at: readTime(at: timing.now))
     }
 
-    private var readTime: ReadTime {
-        guard status.level >= .replicatedSettings, let time = expiry.time else { return ReadTime() }
+    private func readTime(at now: Instant) -> ReadTime {
+        guard status.level >= .replicatedSettings, let time = expiry.time(at: now) else { return ReadTime() }
         return ReadTime(time: time, followsLog: status.leads != nil)
     }
 
@@ -377,9 +397,12 @@ final class Replica {
         let output = group.step(input, at: timing.now)
         if output.status.isQuiescent { leases.add(group) }
         elections.changed(from: status, to: output.status, timing)
+        let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
         cachedReadStatus = nil
+        if hasLostBallot { refuseProposals() }
         if let write = output.write {
+            if case .proposed = input { proposals.assign(write.entries) }
             log.add(write)
             timing.requestIteration()
         }
@@ -400,7 +423,9 @@ final class Replica {
 
     private func feedTable() {
         let entries = feed.take()
-        if !entries.isEmpty { table.apply(entries) }
+        guard !entries.isEmpty else { return }
+        proposals.tableWasGiven(upTo: feed.handedUpTo)
+        table.apply(entries)
     }
 
     /// A follower acknowledges after its own commit. It waits for the table in two cases only: until a start has rolled the table forward,

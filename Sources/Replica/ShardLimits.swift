@@ -15,7 +15,9 @@ package struct ShardLimits: Hashable, Sendable {
     package var writesMax = 8000
     package var queriesMax = 16384
     /// Procedures that wait to run at the leader.
-    package var proceduresMax = 1024
+    package var proceduresMax = 4096
+    /// What a procedure may do on the table's thread. A step is about one instruction of Lua, so these take about 10 ms.
+    package var procedureStepsMax: Int = 1_000_000
     /// Elements of a collection that are read at once while keys move to another shard.
     package var movedElementsMax = 4096
     /// The bytes of rows that one entry moves, unless clients wait for it (`StepSize`).

@@ -1,4 +1,4 @@
-import Commands
+package import Commands
 package import Paxos
 package import Rows
 package import ShardState
@@ -20,8 +20,9 @@ package final class ShardServer: CommandExecutor {
     private var isHandlingInput: Bool = false
     private let levelGate: FeatureLevelGate
     private let procedurePort: (any ProcedurePort)?
+    private let table: any TablePort
     /// Nil before the first procedure that this node has to carry out.
-    private var procedures: ProcedureQueue?
+    private var procedures: Procedures?
     /// Nil before the first blocked client.
     private var blockedClients: BlockedClients?
     private lazy var watches: WatchRequests = WatchRequests(
@@ -56,7 +57,7 @@ package final class ShardServer: CommandExecutor {
         snapshots: any SnapshotPort, procedures: (any ProcedurePort)? = nil, network: any NetworkPort, timing: any TimingPort,
         client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
-        procedurePort = procedures
+        (procedurePort, self.table) = (procedures, table)
         levelGate = FeatureLevelGate(timing: timing, waitingMax: settings.limits.writesMax, timeMax: settings.cluster.requestTimeout)
         self.settings = settings
         self.timing = timing
@@ -185,11 +186,14 @@ package final class ShardServer: CommandExecutor {
         carryOutRequests()
         switch event {
         case .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused: snapshots.completed(event)
+        case .jobDone:
+            procedures?.jobDone()
+            carryOutRequests()
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
             replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots, of: replica.group, at: timing.now)
-        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .expiry, .roomChanged, .snapshotInstalled, .jobDone: break
+        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .expiry, .roomChanged, .snapshotInstalled: break
         }
         deliverLocal()
         timing.requestIteration()
@@ -212,13 +216,13 @@ package final class ShardServer: CommandExecutor {
         clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
         senders.followLeader(replica.status.leads)
         replica.proposals.throttle(senders.throttledKeys)
-        procedures?.tick()
         blockedClients?.followLeader()
         claim?.tick()
         updateChangeReporting()
         for (command, completion) in levelGate.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
         snapshots.leads(replica.status.leads != nil)
         deliverLocal()
+        procedures?.tick()
         replica.endIteration()
         carryOutRequests()
         deliverLocal()
@@ -284,6 +288,11 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
+    package func answerAtOnce(_ query: Query) -> Outcome? {
+        guard replica.status.leads != nil, !isHandlingInput, !levelGate.holds(.query(query), replica.status) else { return nil }
+        return replica.answerAtOnce(query)
+    }
+
     private var blockedClientQueue: BlockedClients {
         if let blockedClients { return blockedClients }
         let queue = BlockedClients(replica, loopback: loopback) { [unowned self] query, completion in
@@ -294,10 +303,10 @@ package final class ShardServer: CommandExecutor {
     }
 
     /// Nil if this node can't carry out procedures.
-    private var procedureQueue: ProcedureQueue? {
+    private var procedureQueue: Procedures? {
         if procedures == nil, let procedurePort {
-            procedures = ProcedureQueue(
-                port: procedurePort, replica: replica, waitingMax: settings.limits.proceduresMax,
+            procedures = Procedures(
+                port: procedurePort, replica: replica, table: table, stepsMax: settings.limits.procedureStepsMax,
                 holdTimeMax: settings.cluster.requestTimeout / 2)
         }
         return procedures
@@ -311,6 +320,8 @@ package final class ShardServer: CommandExecutor {
             let origin = NodeID(rawValue: command.session.node)
             guard isLeader || origin == settings.node else { return }
             loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
+        case .unlogged(let call, let reply):
+            loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .unlogged(reply)), to: call.origin)
         case .refused(let origin, let session, let sequence, let refusal):
             loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
         case .read(let id, let outcome) where id.node == settings.node:

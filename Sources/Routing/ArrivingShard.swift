@@ -51,6 +51,8 @@ final class ArrivingShard: CommandExecutor {
         }
     }
 
+    func answerAtOnce(_ query: Query) -> Outcome? { route.isDirect ? own().answerAtOnce(query) : nil }
+
     func reportChanges(_ isWanted: Bool) { own().reportChanges(isWanted) }
 
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {

@@ -1,3 +1,4 @@
+package import Commands
 package import Replica
 package import Rows
 package import ShardState
@@ -9,12 +10,14 @@ package protocol CommandService: AnyObject {
     /// Commands whose keys lie in several shards are split if their operation is `SplitsByShard`.
     /// Returns the ordinal of the command's shard; nil if it concerns several or none.
     @discardableResult func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int?
+    /// The answer to a short linearizable read and its shard's ordinal, if this thread can give it at once. Nothing has happened otherwise.
+    func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     /// Why keys can't be used together in one atomic command; nil if they can.
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure?
-    /// A feature level that the shard of this key is known to have reached; 0 if this node knows none.
-    func featureLevel(of key: [UInt8]) -> UInt16
+    /// A feature level that the shard of this key is known to have reached; 0 if this node knows none. Without a key, that of the first shard.
+    func featureLevel(of key: [UInt8]?) -> UInt16
     var shardCount: Int { get }
     /// The least number of other nodes on which an answered write is durable.
     var replicasOfEachWrite: Int { get }
@@ -24,6 +27,10 @@ package protocol CommandService: AnyObject {
     func statusJSON(completion: @escaping (String) -> Void)
     /// The fields of `INFO` as name and value, in order, by section.
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
+}
+
+extension CommandService {
+    package func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)? { nil }
 }
 
 package enum ServiceRequest: Hashable, Sendable {

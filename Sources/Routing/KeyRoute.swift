@@ -74,6 +74,9 @@ final class KeyRoute {
     /// The shards that may serve the keys, now or later.
     var candidates: [any CommandExecutor] { holders.map { $0.executor() } }
 
+    /// Commands go straight to the new shard.
+    var isDirect: Bool { hasArrived && isIdle }
+
     private var isIdle: Bool { waiting.isEmpty && inFlightCount == 0 && !isHeld }
 
     /// Commands for these keys have taken another route so far. Those that are still on it come first.
@@ -92,7 +95,7 @@ final class KeyRoute {
     }
 
     func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
-        if hasArrived, isIdle { return server.execute(command, isLocal: isLocal, completion: completion) }
+        if isDirect { return server.execute(command, isLocal: isLocal, completion: completion) }
         let now = clock.now()
         if isIdle, now >= trustedUntil { location = nil }
         lastNumber += 1

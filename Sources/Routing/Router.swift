@@ -1,8 +1,8 @@
-import Commands
+package import Commands
 package import Paxos
 package import Replica
 import Rows
-import ShardState
+package import ShardState
 package import Sharding
 
 /// Time for commands that a router holds back.
@@ -121,7 +121,21 @@ package final class Router: CommandService {
         return nil
     }
 
-    package func featureLevel(of key: [UInt8]) -> UInt16 { cluster.ordinal(owning: key).map { shards[$0].featureLevel } ?? 0 }
+    package func featureLevel(of key: [UInt8]?) -> UInt16 {
+        guard let key else { return shards[0].featureLevel }
+        return cluster.ordinal(owning: key).map { shards[$0].featureLevel } ?? 0
+    }
+
+    package func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)? {
+        let key: Key? =
+            switch (query, query.keys) {
+            case (.get, .one(let key)), (.read, .one(let key)): key
+            case (.read, .several(let keys)) where refusal(ofTogether: keys) == nil: keys.first
+            default: nil
+            }
+        guard let key, let ordinal = cluster.ordinal(owning: key) else { return nil }
+        return shards[ordinal].answerAtOnce(query).map { ($0, ordinal) }
+    }
 
     /// Commands from now on go to this executor. The earlier one still answers those that it has.
     package func use(_ executor: any CommandExecutor, forGroup id: ShardID) {

@@ -44,6 +44,7 @@ final class ShardClient {
     /// A busy leader has taken the writes below this one, so the next run does not repeat them. A second attempt would leave them in doubt if
     /// the session turns out to have expired.
     private var takenBelow: UInt64 = 0
+    /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
     private var queries: PendingRing<PendingQuery>
     /// The node that gets the messages; nil while no leader is known.
@@ -64,6 +65,7 @@ final class ShardClient {
         let deadline: Instant
         /// The number of times that a leader was sent this write and has not refused it. Above 0 the write may have been applied.
         var openAttempts = 0
+        var sentCount: Int = 0
         var sentAt = Instant.zero
         let completion: Completion?
 
@@ -78,6 +80,7 @@ final class ShardClient {
             if case .procedure = mutation { outcome == .transaction(nil) } else { false }
         }
 
+        var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
         var isOpening: Bool { if case .openSession = mutation { true } else { false } }
     }
 
@@ -188,16 +191,22 @@ final class ShardClient {
                 continue
             }
             guard isOpen || write.isOpening else { return }
-            let command = SessionCommand(
-                session: session, sequence: number, answeredBelow: writes.base, previous: runMutation, mutation: write.mutation)
-            let previous = runPrevious
+            let (previous, previousMutation) = (runPrevious, runMutation)
             runPrevious = number
             if write.completion != nil { runMutation = number }
             runNext = number + 1
             if number < takenBelow, write.openAttempts > 0 { continue }
+            var mutation = write.mutation
+            if write.sentCount == 0, let procedure = write.procedure, procedure.position != nil, now < lastSentAt + keepAliveInterval {
+                mutation = .procedure(procedure.firstAttempt)
+            } else {
+                lastSentAt = now
+            }
             write.openAttempts += 1
+            write.sentCount += 1
             write.sentAt = now
-            lastSentAt = now
+            let command = SessionCommand(
+                session: session, sequence: number, answeredBelow: writes.base, previous: previousMutation, mutation: mutation)
             send(.propose(session: session, sequence: number, previous: previous, command: command.bytes), leader)
         }
     }
@@ -248,6 +257,7 @@ final class ShardClient {
             let failure: ServiceFailure =
                 write.openAttempts > 1 ? indeterminate : .busy("shard \(shardName) keeps too many unanswered outcomes; try again")
             writes.remove(sequence)?.completion?(.failed(failure))
+        case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)
         case _ where write.wasOvertaken(outcome):
             _ = writes.remove(sequence)
             guard timing.now < write.deadline else { return write.completion?(.failed(overtaken)) ?? () }
@@ -264,6 +274,14 @@ final class ShardClient {
             growWindow()
             write.completion?(.outcome(outcome))
         }
+    }
+
+    /// The leader has answered a procedure as a read. Another attempt may write, so then only the log's answer counts. An earlier command of
+    /// the same connection may be sent again, and would take effect after this one.
+    private func finish(_ sequence: UInt64, _ write: Write, unlogged reply: Bytes?) {
+        guard write.sentCount == 1 else { return }
+        guard write.procedure?.position == .first || sequence == writes.base else { return retryLater() }
+        finish(sequence, .value(reply))
     }
 
     private func shrinkWindow() {

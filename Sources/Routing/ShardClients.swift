@@ -8,7 +8,7 @@ package import ShardState
 package final class ShardClients: ClientPort {
     /// For all commands that the leader answers at once.
     private let main: ShardClient
-    /// Nil before the first procedure.
+    /// A slow procedure holds up the later commands of its session. Nil before the first procedure.
     private var forProcedures: ShardClient?
     /// For the long polls of blocked clients. Nil before the first one.
     private var forLongPolls: ShardClient?
@@ -31,7 +31,8 @@ package final class ShardClients: ClientPort {
 
     package func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
         switch command {
-        case .mutation(.procedure(let procedure)): client(&forProcedures).write(.procedure(procedure), completion: completion)
+        case .mutation(.procedure(let procedure)) where procedure.position != .amongCommands:
+            client(&forProcedures).write(.procedure(procedure), completion: completion)
         case .mutation(let mutation): main.write(mutation, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)

@@ -6,11 +6,11 @@ import ShardState
 /// The rows that a procedure has read, each from the shard when it is first needed.
 final class FoundRows: ReadableRows {
     let time: UInt64
-    private let source: WaitedRows
+    private let source: any RowSource
     private var rows: [[UInt8]: FoundRow?] = [:]
     private var order: [[UInt8]] = []
 
-    init(at time: UInt64, source: WaitedRows) {
+    init(at time: UInt64, source: any RowSource) {
         self.time = time
         self.source = source
     }
@@ -24,7 +24,7 @@ final class FoundRows: ReadableRows {
     }
 
     /// Reads all at once those of these keys that are not known yet.
-    func find(_ keys: [[UInt8]]) throws(RowsUnavailable) {
+    func find(_ keys: [[UInt8]]) throws {
         let missing = keys.filter { rows[$0] == nil }
         guard !missing.isEmpty else { return }
         for (key, row) in zip(missing, try source.find(missing)) where rows[key] == nil {
@@ -34,15 +34,12 @@ final class FoundRows: ReadableRows {
     }
 
     private func row(of key: [UInt8]) throws -> FoundRow? {
+        if let row = rows[key] { return row }
         try find([key])
         return rows[key] ?? nil
     }
 
-    func value(of key: [UInt8]) throws -> [UInt8]? {
-        guard let row = try row(of: key) else { return nil }
-        guard case .string(let value) = row.content else { throw WrongKind() }
-        return value
-    }
+    func value(of key: [UInt8]) throws -> [UInt8]? { try row(of: key)?.value() }
 
     func length(of key: [UInt8]) throws -> Int? { try value(of: key)?.count }
 
@@ -50,21 +47,12 @@ final class FoundRows: ReadableRows {
         try row(of: key).map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }
     }
 
-    func collection(of key: [UInt8]) throws -> Collection? {
-        guard let row = try row(of: key) else { return nil }
-        guard case .collection(let collection) = row.content else { throw WrongKind() }
-        return collection
-    }
+    func collection(of key: [UInt8]) throws -> Collection? { try row(of: key)?.collection() }
 
-    func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? {
-        try elements(in: ElementRange(from: subkey, to: subkey + [0]), of: collection, limit: 1).first?.value
-    }
+    func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? { try source.element(at: subkey, of: collection) }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        guard case .values(let found) = try source.answer(.elements(of: collection, range, limit: limit)) else { throw RowsUnavailable() }
-        return stride(from: 0, to: found.count - found.count % 2, by: 2).map {
-            Element(subkey: found[$0] ?? [], value: found[$0 + 1] ?? [])
-        }
+        try source.elements(in: range, of: collection, limit: limit)
     }
 
     /// Collections that a procedure makes are staged over these rows.

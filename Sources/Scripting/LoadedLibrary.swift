@@ -59,8 +59,8 @@ package enum LoadedLibrary: Sendable {
     }
 }
 
-/// A library reaches no keys while it is loaded.
-private final class LoadingCaller: ScriptCaller {
+/// Limits the time of compiling a script or loading a library. Neither reaches keys.
+final class LoadingCaller: ScriptCaller {
     private let engine: ScriptEngine
     private let endsAt: NIODeadline
 
@@ -69,8 +69,8 @@ private final class LoadingCaller: ScriptCaller {
         endsAt = engine.thread.now + .nanoseconds(engine.timeMax.nanoseconds)
     }
 
-    var shouldStop: Bool { engine.thread.now > endsAt }
-    func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8] { Array("-ERR no command can be called here\r\n".utf8) }
-    func mayCall(_ arguments: [[UInt8]]) -> CallPermission { .denied }
+    func shouldStop(after steps: Int) -> Bool { engine.thread.now > endsAt }
+    func call(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8] { Array("-ERR no command can be called here\r\n".utf8) }
+    func mayCall(_ arguments: Arguments) -> CallPermission { .denied }
     func log(level: Int, _ text: String) { engine.log("function library: \(text)") }
 }

@@ -15,10 +15,13 @@ final class ProcedureRun {
     private let time: UInt64
     /// First those of the shard, then those that other shards may get from it.
     private let keys: [KeyRange]
-    private let source: WaitedRows
+    private let source: any RowSource
     let engine: ScriptEngine
     private let machine: ScriptMachine
     private let stateMachine: StateMachine
+
+    /// The scripts that the client's node knows, by their hashes.
+    private lazy var sources: [Bytes: Procedure.Source] = Dictionary(procedure.sources.map { ($0.hash, $0) }) { first, _ in first }
 
     private let found: FoundRows
     private var rows: StagedRows<FoundRows>
@@ -34,12 +37,21 @@ final class ProcedureRun {
     /// What a script has selected.
     private var database = Database.first
     private var wasDenied = false
+    private let timeMax: TimeSpan
     private let endsAt: NIODeadline
     private let killCount: Int
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
 
-    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange], rows: WaitedRows, engine: ScriptEngine, machine: ScriptMachine) {
+    // A step is about one instruction of Lua.
+    private static let requestSteps: Int = 300
+    private static let bytesOfStep: Int = 16
+
+    init(
+        _ procedure: Procedure, at time: UInt64, keys: [KeyRange], rows: any RowSource, engine: ScriptEngine, machine: ScriptMachine,
+        timeMax: TimeSpan
+    ) {
+        self.timeMax = timeMax
         self.procedure = procedure
         self.time = time
         self.keys = keys
@@ -49,13 +61,14 @@ final class ProcedureRun {
         stateMachine = StateMachine(valueBytesMax: engine.parser.valueBytesMax)
         found = FoundRows(at: time, source: rows)
         self.rows = StagedRows(over: found)
-        endsAt = engine.thread.now + .nanoseconds(engine.timeMax.nanoseconds)
+        endsAt = engine.thread.now + .nanoseconds(timeMax.nanoseconds)
         killCount = engine.killCount.load(ordering: .relaxed)
     }
 
     /// Nil if the rows could not be read.
     func result() -> ProcedureResult? {
         do {
+            try source.charge(Self.requestSteps)
             try found.find(procedure.keys)
             guard try areUnchanged(procedure.watched) else {
                 return ended(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
@@ -64,9 +77,11 @@ final class ProcedureRun {
         let version = ProtocolVersion(rawValue: Int64(procedure.replyVersion)) ?? .resp2
         var reply = ByteBuffer()
         if procedure.isTransaction { reply.writeNumber("*", Int64(procedure.requests.count)) }
-        for request in procedure.requests {
+        for (index, request) in procedure.requests.enumerated() {
             database = procedure.database
             reply.writeBytes(CopiedArguments(request).with { carryOut($0, version: version) })
+            // A procedure that has come to its end is not stopped for its time.
+            if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
             try? checkMemory(reply.readableBytes)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
@@ -91,10 +106,10 @@ final class ProcedureRun {
             transaction: Transaction(conditions: [], commands: [], reply: reply), written: [], deletesAll: false, isStopped: true)
     }
 
-    private func areUnchanged(_ watched: [WatchedKey]) throws(RowsUnavailable) -> Bool {
+    private func areUnchanged(_ watched: [WatchedKey]) throws -> Bool {
         guard !watched.isEmpty else { return true }
         guard case .integers(let versions) = try source.answer(.modifiedSlots(keys: watched.map(\.key))), versions.count == watched.count
-        else { throw RowsUnavailable() }
+        else { throw RequestError.unavailable }
         return zip(watched, versions).allSatisfy { $0.isUnchanged(UInt64(clamping: $1 ?? 0)) }
     }
 
@@ -118,9 +133,7 @@ final class ProcedureRun {
         case .data(let data): return try perform(try engine.parser.parse(data, arguments, in: database)).bytes(as: version)
         case .reply(let make): return make(arguments, engine.parser).bytes(as: version)
         case .callFunction(let isReadOnly): return try callFunction(arguments, isReadOnly: isReadOnly, version)
-        // The client's node has replaced each hash that it knows with the source.
-        case .evaluate(.hash): throw .noScript
-        case .evaluate(let reference): return try run(try Script.Call(arguments, reference), version)
+        case .evaluate(let reference): return try run(try Script.Call(arguments, reference), reference, version)
         case .select:
             database = try Database(selectedBy: arguments)
             return Reply.ok.bytes(as: version)
@@ -213,7 +226,7 @@ final class ProcedureRun {
     private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
         do { return try body() } catch {
             isUnavailable = true
-            throw RequestError("UNAVAILABLE the rows can't be read now")
+            throw .unavailable
         }
     }
 
@@ -251,7 +264,7 @@ final class ProcedureRun {
             keys += page.keys
             next = page.next
             guard keys.count <= engine.keysReplyMax else { throw RequestError("ERR too many keys: use SCAN") }
-        } while next != 0 && keys.count < enough && !shouldStop
+        } while next != 0 && keys.count < enough && !shouldStop(after: 0)
         return keys
     }
 
@@ -268,12 +281,16 @@ final class ProcedureRun {
 
     // MARK: - Scripts
 
-    private func run(_ call: Script.Call, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
-        let script = try Script(checking: call.source)
+    private func run(_ call: Script.Call, _ reference: Script.Reference, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
+        let source: Procedure.Source? =
+            switch reference {
+            case .source: Procedure.Source(hash: SHA1.hexadecimal(call.source), text: call.source)
+            case .hash: procedure.sources.first?.hash == call.source ? procedure.sources.first : sources[call.source]
+            }
+        guard let source, let text = source.text else { throw .noScript }
+        let script = try Script(checking: text)
         isReadOnly = call.isReadOnly || script.isReadOnly
-        return reply(
-            machine.run(
-                script.body, hash: SHA1.hexadecimal(call.source), keys: call.keys, arguments: call.arguments, version: version, for: self))
+        return reply(machine.run(script.body, hash: source.hash, keys: call.keys, arguments: call.arguments, version: version, for: self))
     }
 
     /// `FCALL function count key … argument …`
@@ -283,6 +300,7 @@ final class ProcedureRun {
         let call = try Script.Call(function: arguments)
         let name = String(decoding: call.source, as: UTF8.self).lowercased()
         guard case .values(let libraries) = try reading({ try source.answer(.libraries) }) else { throw .notAllowed }
+        try reading { try source.charge(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
         for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
             guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
                 continue
@@ -293,7 +311,7 @@ final class ProcedureRun {
             isReadOnly = function.isReadOnly
             return reply(
                 machine.call(
-                    call.source, of: Script(library.source).body, hash: SHA1.hexadecimal(library.source), keys: call.keys,
+                    call.source, of: Script(library.source).body, hash: engine.hash(ofLibrary: library.source), keys: call.keys,
                     arguments: call.arguments, version: version, for: self))
         }
         throw RequestError("ERR Function not found")
@@ -311,19 +329,24 @@ final class ProcedureRun {
 }
 
 extension ProcedureRun: ScriptCaller {
-    var shouldStop: Bool {
-        guard stopReason == nil, !isUnavailable else { return true }
+    func shouldStop(after steps: Int) -> Bool {
+        guard stopReason == nil, !isUnavailable, (try? reading { try source.charge(steps) }) != nil else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
         } else if engine.thread.now > endsAt {
-            stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout"
+            stopReason = "the script has run for \(Int(timeMax.milliseconds)) ms, half of request-timeout"
         }
         return stopReason != nil
     }
 
-    func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8] {
-        CopiedArguments(arguments).with { arguments in
-            do throws(RequestError) { return try call(arguments, version) } catch { return Reply.error(error.text).bytes(as: version) }
+    func call(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8] {
+        do throws(RequestError) {
+            // Lua asks for itself only after a thousand steps, and these may be calls.
+            let byteCount = (0..<arguments.count).reduce(0) { $0 + arguments[$1].count }
+            guard !shouldStop(after: Self.requestSteps + byteCount / Self.bytesOfStep) else { throw .unavailable }
+            return try call(arguments, version)
+        } catch {
+            return Reply.error(error.text).bytes(as: version)
         }
     }
 
@@ -348,12 +371,10 @@ extension ProcedureRun: ScriptCaller {
         procedure.user.flatMap { engine.commands.denial(of: arguments, user: String(decoding: $0, as: UTF8.self), logs: logs) }
     }
 
-    func mayCall(_ arguments: [[UInt8]]) -> CallPermission {
-        CopiedArguments(arguments).with { arguments in
-            guard engine.commands.description(of: arguments[0]) != nil else { return .unknownCommand }
-            guard (try? engine.commands.command(of: arguments)) != nil else { return .wrongArguments }
-            return denial(of: arguments, logs: false) == nil ? .granted : .denied
-        }
+    func mayCall(_ arguments: Arguments) -> CallPermission {
+        guard engine.commands.description(of: arguments[0]) != nil else { return .unknownCommand }
+        guard (try? engine.commands.command(of: arguments)) != nil else { return .wrongArguments }
+        return denial(of: arguments, logs: false) == nil ? .granted : .denied
     }
 
     func log(level: Int, _ text: String) { engine.log("script: \(text)") }
@@ -361,4 +382,6 @@ extension ProcedureRun: ScriptCaller {
 
 extension RequestError {
     fileprivate static let notAllowed = RequestError("ERR This Redis command is not allowed from script")
+    /// The run counts for nothing, so no client sees this.
+    fileprivate static let unavailable: RequestError = RequestError("UNAVAILABLE the rows can't be read now")
 }

@@ -8,13 +8,13 @@ package struct Script {
     private(set) var isReadOnly = false
 
     init(_ source: [UInt8]) {
-        body = source.starts(with: Array("#!".utf8)) ? Array(source.drop { $0 != UInt8(ascii: "\n") }) : source
+        body = source.starts(with: "#!".utf8) ? Array(source.drop { $0 != UInt8(ascii: "\n") }) : source
     }
 
     /// Checks the first line, as Redis does.
     init(checking source: [UInt8]) throws(RequestError) {
         self.init(source)
-        guard source.starts(with: Array("#!".utf8)) else { return }
+        guard body.count < source.count else { return }
         let words = String(decoding: source.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self).split(whereSeparator: \.isWhitespace)
         guard words.first == "#!lua" else { throw RequestError("ERR Unexpected engine in script shebang: \(words.first ?? "#!")") }
         for word in words.dropFirst() {
@@ -44,7 +44,8 @@ package struct Script {
 
     /// `EVAL source count key … argument …`
     package struct Call {
-        package var source: [UInt8]
+        /// Or its hash, or a function's name.
+        package let source: [UInt8]
         package let keys: [[UInt8]]
         package let arguments: [[UInt8]]
         let isReadOnly: Bool
@@ -63,9 +64,8 @@ package struct Script {
             guard count <= arguments.count - 3 else { throw RequestError("ERR Number of keys can't be greater than number of args") }
             guard count >= 0 else { throw RequestError("ERR Number of keys can't be negative") }
             source = arguments.copy(1)
-            let all = (3..<arguments.count).map(arguments.copy)
-            keys = Array(all.prefix(Int(count)))
-            self.arguments = Array(all.dropFirst(Int(count)))
+            keys = (3..<3 + Int(count)).map(arguments.copy)
+            self.arguments = (3 + Int(count)..<arguments.count).map(arguments.copy)
             self.isReadOnly = isReadOnly
         }
     }

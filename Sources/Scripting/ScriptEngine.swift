@@ -2,12 +2,20 @@ package import Commands
 package import NIOCore
 import Paxos
 package import Replica
+import Rows
 import ShardState
 package import Sharding
 package import Synchronization
 
-/// Runs the scripts of a node, one after the other, on a thread of their own. The event loop goes on meanwhile.
+/// Runs the scripts of a node: on their shard's table thread, or if they are slow, on a thread that each shard has for that.
 package final class ScriptEngine: Sendable {
+    /// The steps of a script say little about the cost of some commands. So on the table's thread it has a time limit too.
+    private static let quickTimeMax: TimeSpan = .milliseconds(50)
+    /// More machines are made when they are needed, and not kept.
+    private static let idleMachinesMax: Int = 8
+
+    package let cache: ScriptCache = ScriptCache()
+    private let libraries: ScriptCache = ScriptCache()
     let parser: CommandParser
     let keysReplyMax: Int
     package let shardCount: Atomic<Int>
@@ -16,8 +24,10 @@ package final class ScriptEngine: Sendable {
     /// Memory for the variables of a script, in bytes. A script that needs more is ended.
     let memoryMax: Int = 64 << 20
     let log: @Sendable (String) -> Void
+    /// Compiles scripts and loads libraries.
     let thread: any ScriptThread
-    private let machine: Mutex<ScriptMachine>
+    private let makeThread: @Sendable () -> any ScriptThread
+    private let idleMachines: Mutex<[ScriptMachine]> = Mutex([])
     private let commandPort: Mutex<any CommandPort>
     private let running = Atomic(0)
     /// Counts the requests to end what is running.
@@ -29,10 +39,10 @@ package final class ScriptEngine: Sendable {
     ) {
         (self.parser, self.keysReplyMax, self.log) = (parser, keysReplyMax, log)
         commandPort = Mutex(commands)
-        self.thread = thread ?? DispatchScriptThread()
+        makeThread = { thread ?? DispatchScriptThread() }
+        self.thread = makeThread()
         shardCount = Atomic(cluster.shards.count)
         timeMax = TimeSpan(nanoseconds: cluster.settings.requestTimeout.nanoseconds / 2)
-        machine = Mutex(ScriptMachine(memoryMax: memoryMax))
     }
 
     /// Whether a script is running, or is queued.
@@ -47,73 +57,72 @@ package final class ScriptEngine: Sendable {
 
     /// Answers with an error if the source can't be compiled.
     package func compile(_ source: [UInt8], hash: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<[UInt8]?> {
-        thread.submit(for: eventLoop) { [self] in machine.withLock { $0.compile(Script(source).body, hash: hash) } }
+        thread.submit(for: eventLoop) { [self] in withMachine { $0.compile(Script(source).body, hash: hash, for: LoadingCaller(self)) } }
     }
 
     /// The library that the source defines, or an error in RESP.
     package func library(_ source: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<LoadedLibrary> {
-        thread.submit(for: eventLoop) { [self] in machine.withLock { LoadedLibrary(source, engine: self, machine: $0) } }
+        thread.submit(for: eventLoop) { [self] in withMachine { LoadedLibrary(source, engine: self, machine: $0) } }
+    }
+
+    /// The machines keep a library's compiled source by this.
+    func hash(ofLibrary source: Bytes) -> Bytes { libraries.insert(source).hash }
+
+    private func withMachine<Value>(_ body: (ScriptMachine) -> Value) -> Value {
+        let machine = idleMachines.withLock { $0.popLast() } ?? ScriptMachine(memoryMax: memoryMax)
+        defer { idleMachines.withLock { if $0.count < Self.idleMachinesMax { $0.append(machine) } } }
+        return body(machine)
+    }
+
+    fileprivate func run(_ procedure: Procedure, _ keys: [KeyRange], _ rows: QuickRows) -> ProcedureResult? {
+        withMachine { machine in
+            ProcedureRun(
+                procedure, at: rows.time, keys: keys, rows: rows, engine: self, machine: machine, timeMax: min(timeMax, Self.quickTimeMax)
+            ).result()
+        }
     }
 
     fileprivate func run(_ procedure: Procedure, at time: UInt64, _ keys: [KeyRange], _ rows: WaitedRows) -> EventLoopFuture<
         ProcedureResult?
     > {
         running.add(1, ordering: .relaxed)
-        return thread.submit(for: rows.eventLoop) { [self] in
-            let result = machine.withLock { machine in
-                ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: machine).result()
+        return rows.thread.submit(for: rows.eventLoop) { [self] in
+            defer { running.subtract(1, ordering: .relaxed) }
+            return withMachine { machine in
+                ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: machine, timeMax: timeMax).result()
             }
-            running.subtract(1, ordering: .relaxed)
-            return result
         }
     }
 
     /// Carries out the procedures of one shard: the first one, which may still have the keys of the others.
     package func port(for shards: [ShardDescription], on eventLoop: any EventLoop) -> any ProcedurePort {
-        ShardScripts(engine: self, keys: shards.map(\.keys), eventLoop: eventLoop)
+        ShardScripts(engine: self, keys: shards.map(\.keys), thread: makeThread(), eventLoop: eventLoop)
     }
 }
 
-private final class ShardScripts: ProcedurePort {
+private final class ShardScripts: ProcedurePort, QuickProcedurePort {
     private let engine: ScriptEngine
     private let keys: [KeyRange]
+    private let thread: any ScriptThread
     private let eventLoop: any EventLoop
 
-    init(engine: ScriptEngine, keys: [KeyRange], eventLoop: any EventLoop) {
-        self.engine = engine
-        self.keys = keys
-        self.eventLoop = eventLoop
+    init(engine: ScriptEngine, keys: [KeyRange], thread: any ScriptThread, eventLoop: any EventLoop) {
+        (self.engine, self.keys, self.thread, self.eventLoop) = (engine, keys, thread, eventLoop)
     }
+
+    var quick: (any QuickProcedurePort)? { self }
+
+    func text(of source: Procedure.Source) -> Bytes? {
+        guard let text = source.text else { return engine.cache.source(of: source.hash) }
+        // The machines keep what they have compiled by its hash.
+        return engine.cache.insert(text).hash == source.hash ? text : nil
+    }
+
+    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? { engine.run(procedure, keys, rows) }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
         let rows = WaitedRows(
-            thread: engine.thread, eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop), featureLevel: rows.featureLevel)
+            thread: thread, eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop), featureLevel: rows.featureLevel)
         engine.run(procedure, at: time, keys, rows).assumeIsolated().whenSuccess(completion)
     }
 }
-
-/// The rows of the event loop, for a thread that waits for them.
-struct WaitedRows: Sendable {
-    let thread: any ScriptThread
-    let eventLoop: any EventLoop
-    let rows: NIOLoopBound<any ProcedureRows>
-    let featureLevel: UInt16
-
-    func find(_ keys: [[UInt8]]) throws(RowsUnavailable) -> [FoundRow?] {
-        try wait { (rows, completion: @escaping ([FoundRow?]?) -> Void) in rows.find(keys, completion: completion) }
-    }
-
-    func answer(_ query: Query) throws(RowsUnavailable) -> Outcome {
-        try wait { (rows, completion: @escaping (Outcome?) -> Void) in rows.answer(query, completion: completion) }
-    }
-
-    private func wait<Value: Sendable>(
-        _ ask: @escaping @Sendable (any ProcedureRows, @escaping (Value?) -> Void) -> Void
-    ) throws(RowsUnavailable) -> Value {
-        guard let value: Value = thread.wait(on: eventLoop, { ask(rows.value, $0) }) else { throw RowsUnavailable() }
-        return value
-    }
-}
-
-/// The leader can't read its table now, or does not lead any more. Nothing has happened.
-struct RowsUnavailable: Error {}

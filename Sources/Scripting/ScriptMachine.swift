@@ -13,16 +13,16 @@ enum CallPermission: Int32 {
 /// What a script needs while it runs.
 protocol ScriptCaller: AnyObject {
     /// Carries out `redis.call`, and returns the reply in RESP.
-    func call(_ arguments: [[UInt8]], version: ProtocolVersion) -> [UInt8]
+    func call(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8]
     /// Whether the script's user may send this command. It is not carried out.
-    func mayCall(_ arguments: [[UInt8]]) -> CallPermission
+    func mayCall(_ arguments: Arguments) -> CallPermission
     func log(level: Int, _ text: String)
-    /// Asked every few thousand steps.
-    var shouldStop: Bool { get }
+    /// Asked about every thousand steps, and before a costly call of Lua's library. A step is about one instruction of Lua.
+    func shouldStop(after steps: Int) -> Bool
 }
 
-/// Lua 5.1, as scripts for Redis know it. Confined to one thread.
-final class ScriptMachine {
+/// Lua 5.1, as scripts for Redis know it. One thread at a time takes it from the engine.
+final class ScriptMachine: @unchecked Sendable {
     enum End {
         /// In RESP. It may be an error.
         case reply([UInt8])
@@ -32,10 +32,10 @@ final class ScriptMachine {
 
     private let memoryMax: Int
     private var machine: OpaquePointer?
-    fileprivate weak var caller: (any ScriptCaller)?
+    fileprivate var caller: (any ScriptCaller)?
     fileprivate var output: [UInt8] = []
     /// The reply of the last call, where Lua finds it.
-    fileprivate var callReply = UnsafeMutableBufferPointer<CChar>(start: nil, count: 0)
+    fileprivate var callReply = UnsafeMutableRawBufferPointer(start: nil, count: 0)
 
     init(memoryMax: Int) { self.memoryMax = memoryMax }
 
@@ -82,8 +82,8 @@ final class ScriptMachine {
     private static let libraryPrefix = Array("library ".utf8)
 
     /// Nil if the source can be compiled, and else the error.
-    func compile(_ source: [UInt8], hash: [UInt8]) -> [UInt8]? {
-        switch end(source, named: hash, for: nil, { ScriptMachineCompile($0, $1, $2) }) {
+    func compile(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCaller) -> [UInt8]? {
+        switch end(source, named: hash, for: caller, { ScriptMachineCompile($0, $1, $2) }) {
         case .reply(let error): return error.isEmpty ? nil : error
         case .stopped, .outOfMemory: return Array("-ERR the script is too large to be compiled\r\n".utf8)
         }
@@ -91,13 +91,13 @@ final class ScriptMachine {
 
     /// `run` gets the machine, the name and the source.
     private func end(
-        _ source: [UInt8], named name: [UInt8], for caller: (any ScriptCaller)?,
+        _ source: [UInt8], named name: [UInt8], for caller: any ScriptCaller,
         _ run: (OpaquePointer, UnsafePointer<CChar>?, ScriptBytes) -> ScriptEnd
     ) -> End {
         self.caller = caller
-        output = []
+        defer { (self.caller, output) = (nil, []) }
         guard let machine = machine ?? makeMachine() else { return .outOfMemory }
-        switch withScriptBytes([source], { source in withName(name) { run(machine, $0, source[0]) } }) {
+        switch source.withUnsafeBytes({ source in withName(name) { run(machine, $0, ScriptBytes(source)) } }) {
         case ScriptFinished: return .reply(output)
         case ScriptStopped: return .stopped
         default:
@@ -113,15 +113,14 @@ final class ScriptMachine {
             owner: Unmanaged.passUnretained(self).toOpaque(),
             call: { owner, arguments, count, version in ScriptMachine.at(owner).call(arguments, count, version) },
             mayCall: { owner, arguments, count in
-                let arguments = UnsafeBufferPointer(start: arguments, count: count).map { [UInt8]($0.bytes) }
-                return (ScriptMachine.at(owner).caller?.mayCall(arguments) ?? .denied).rawValue
+                CopiedArguments(arguments, count).with { ScriptMachine.at(owner).caller?.mayCall($0) ?? .denied }.rawValue
             },
             log: { owner, level, text in ScriptMachine.at(owner).caller?.log(level: Int(level), String(decoding: text.bytes, as: UTF8.self))
             },
             hash: { _, text, digits in
                 for (index, digit) in SHA1.hexadecimal([UInt8](text.bytes)).enumerated() { digits?[index] = CChar(digit) }
             },
-            shouldStop: { owner in ScriptMachine.at(owner).caller?.shouldStop ?? false ? 1 : 0 },
+            charge: { owner, steps in ScriptMachine.at(owner).caller?.shouldStop(after: steps) ?? false ? 1 : 0 },
             write: { owner, bytes, count in
                 ScriptMachine.at(owner).output += UnsafeRawBufferPointer(start: bytes, count: count)
             })
@@ -135,31 +134,47 @@ final class ScriptMachine {
     }
 
     private func call(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int, _ version: Int32) -> ScriptBytes {
-        let arguments = UnsafeBufferPointer(start: arguments, count: count).map { [UInt8]($0.bytes) }
-        let reply = caller?.call(arguments, version: version == 3 ? .resp3 : .resp2) ?? []
+        let reply = CopiedArguments(arguments, count).with { caller?.call($0, version: version == 3 ? .resp3 : .resp2) ?? [] }
         callReply.deallocate()
-        callReply = .allocate(capacity: reply.count)
-        _ = callReply.initialize(from: reply.lazy.map { CChar(bitPattern: $0) })
-        return ScriptBytes(start: callReply.baseAddress, count: reply.count)
+        callReply = .allocate(byteCount: reply.count, alignment: 1)
+        reply.withUnsafeBytes { callReply.copyMemory(from: $0) }
+        return ScriptBytes(UnsafeRawBufferPointer(callReply))
     }
 
     private func withName<Result>(_ hash: [UInt8], _ body: (UnsafePointer<CChar>?) -> Result) -> Result {
-        (hash.map { CChar(bitPattern: $0) } + [0]).withUnsafeBufferPointer { body($0.baseAddress) }
+        withUnsafeTemporaryAllocation(of: CChar.self, capacity: hash.count + 1) { name in
+            hash.withUnsafeBytes { UnsafeMutableRawBufferPointer(name).copyMemory(from: $0) }
+            name[hash.count] = 0
+            return body(name.baseAddress)
+        }
     }
 }
 
 extension ScriptBytes {
+    fileprivate init(_ bytes: UnsafeRawBufferPointer) {
+        self.init(start: bytes.baseAddress?.assumingMemoryBound(to: CChar.self), count: bytes.count)
+    }
+
     fileprivate var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
+}
+
+extension CopiedArguments {
+    fileprivate init(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int) {
+        let all = UnsafeBufferPointer(start: arguments, count: count)
+        self.init(count: count) { all[$0].bytes }
+    }
 }
 
 /// The strings one after the other in memory, for as long as `body` runs.
 private func withScriptBytes<Result>(_ strings: [[UInt8]], _ body: (UnsafeBufferPointer<ScriptBytes>) -> Result) -> Result {
-    let joined = strings.joined().map { CChar(bitPattern: $0) } + [0]
-    return joined.withUnsafeBufferPointer { whole in
+    var joined: [UInt8] = []
+    joined.reserveCapacity(strings.reduce(1) { $0 + $1.count })
+    for string in strings { joined += string }
+    return joined.withUnsafeBytes { whole in
         var start = 0
         let pieces = strings.map { string in
             defer { start += string.count }
-            return ScriptBytes(start: whole.baseAddress?.advanced(by: start), count: string.count)
+            return ScriptBytes(UnsafeRawBufferPointer(rebasing: whole[start..<start + string.count]))
         }
         return pieces.withUnsafeBufferPointer(body)
     }

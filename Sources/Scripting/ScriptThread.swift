@@ -1,7 +1,7 @@
 import Dispatch
 package import NIOCore
 
-/// Where a node's scripts run, one after the other. The simulator has its own, on virtual time.
+/// Where a shard's slow scripts run, one after the other. The simulator has its own, on virtual time.
 package protocol ScriptThread: Sendable {
     /// The clock that limits how long a script runs.
     var now: NIODeadline { get }

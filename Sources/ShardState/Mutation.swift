@@ -63,7 +63,8 @@ package enum Mutation: Sendable {
         case .transaction(let transaction): transaction.commands.reduce(2) { max($0, $1.neededLevel) }
         case .transfer(let command): command.neededLevel
         case .openSession, .keepSession, .compareTables: 1
-        case .procedure, .changeLibraries, .removeExpired, .compareRows: 2
+        case .procedure(let procedure): procedure.position == nil ? 2 : 3
+        case .changeLibraries, .removeExpired, .compareRows: 2
         case .watchAbsent: 3
         }
     }
@@ -96,13 +97,14 @@ package enum Mutation: Sendable {
     var needsRoom: Bool {
         switch self {
         case .write(let write): !write.operation.onlyRemoves
-        case .transaction, .procedure, .changeLibraries, .transfer(.put): true
+        case .transaction(let transaction): !transaction.isReadOnly
+        case .procedure, .changeLibraries, .transfer(.put): true
         case .transfer, .removeExpired, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: false
         }
     }
 
     /// Whether it removes keys that it does not name.
-    var isFlush: Bool {
+    package var isFlush: Bool {
         if case .write(let write) = self { return write.isFlush }
         if case .transaction(let transaction) = self { return transaction.writes.contains(where: \.isFlush) }
         return false

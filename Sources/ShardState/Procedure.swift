@@ -1,12 +1,35 @@
+package import Commands
 package import Rows
 
 /// Requests that the shard's leader carries out before the log has them: scripts, and transactions with scripts in them. The log gets a
 /// transaction with their effects.
 package struct Procedure: Hashable, Sendable {
+    /// What else its connection has under way. That decides on its session, and on the order that it has to keep.
+    package enum Position: UInt8, Sendable {
+        /// Nothing comes before it.
+        case first = 1
+        /// It follows other procedures.
+        case behindProcedures = 2
+        /// Its pipeline has plain commands too, so it shares their session.
+        case amongCommands = 3
+    }
+
+    /// A script that `EVALSHA` names in the requests.
+    package struct Source: Hashable, Sendable {
+        /// In lower case.
+        package let hash: Bytes
+        /// Nil on the way to a leader that probably has it.
+        package var text: Bytes?
+
+        package init(hash: Bytes, text: Bytes?) { (self.hash, self.text) = (hash, text) }
+    }
+
     /// What the client has watched.
     package let watched: [WatchedKey]
-    /// Each with its arguments, as the client has sent them. A script comes with its source.
-    package let requests: [[[UInt8]]]
+    /// Each with its arguments, as the client has sent them.
+    package private(set) var requests: [[[UInt8]]]
+    /// Each script once, however often it is called.
+    package var sources: [Source]
     /// The database that the client has selected.
     package let database: Database
     /// The requests belong to one `MULTI`, so the reply is an array.
@@ -17,46 +40,94 @@ package struct Procedure: Hashable, Sendable {
     package let keys: [[UInt8]]
     /// Whose rights the commands of scripts need. Nil if there is no limit to them.
     package let user: [UInt8]?
+    /// Nil below feature level 3. The byte form then has neither `sources` nor `isFirstAttempt`.
+    package var position: Position?
+    /// No leader has got it before. Only then may it be answered without an entry.
+    package private(set) var isFirstAttempt: Bool = false
 
     package init(
-        watched: [WatchedKey] = [], requests: [[[UInt8]]], database: Database = .first, isTransaction: Bool = false,
-        replyVersion: UInt8 = 2, keys: [[UInt8]], user: [UInt8]? = nil
+        watched: [WatchedKey] = [], requests: [[[UInt8]]], sources: [Source] = [], database: Database = .first, isTransaction: Bool = false,
+        replyVersion: UInt8 = 2, keys: [[UInt8]], user: [UInt8]? = nil, position: Position? = nil
     ) {
         self.user = user
         self.watched = watched
         self.requests = requests
+        self.sources = sources
         self.database = database
         self.isTransaction = isTransaction
         self.replyVersion = replyVersion
         self.keys = keys
+        self.position = position
+    }
+
+    /// What a leader is sent first. If it lacks a script, it refuses, and the next attempt has the sources.
+    package var firstAttempt: Procedure {
+        var procedure = self
+        procedure.isFirstAttempt = true
+        procedure.sources = sources.map { Source(hash: $0.hash, text: nil) }
+        return procedure
+    }
+
+    /// The form that release 0.2.0 reads, in which each call has its script's source.
+    package var withSourcesInRequests: Procedure {
+        let texts = Dictionary(sources.map { ($0.hash, $0.text) }) { first, _ in first }
+        var procedure = self
+        (procedure.sources, procedure.position) = ([], nil)
+        procedure.requests = requests.map { request in
+            guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return request }
+            return [Bytes("EVAL".utf8) + request[0].dropFirst("EVALSHA".utf8.count), text] + request.dropFirst(2)
+        }
+        return procedure
     }
 }
 
-/// The byte form: flags u8 (bit 0 transaction, from bit 1 on the database), version u8, the optional user, keys, watched keys as in a transaction, count of requests, and each as a list.
+/// The byte form: flags u8 (bit 0 transaction, bits 1 to 6 the database, bit 7 feature level 3), version u8, the optional user, keys, watched
+/// keys as in a transaction, count of requests, and each as a list. With bit 7 there follow the position u8, whether this is the first
+/// attempt u8, count of sources, and for each its hash and its optional text.
 extension Procedure {
+    private static let thirdLevelFlag: UInt8 = 0x80
+
     var byteCount: Int {
-        let requested = requests.reduce(15 + (user?.count ?? 0)) { sum, request in request.reduce(sum + 5) { $0 + $1.count + 3 } }
-        return watched.reduce(keys.reduce(requested) { $0 + $1.count + 3 }) { $0 + $1.key.count + 11 }
+        let requested = requests.reduce(20 + (user?.count ?? 0)) { sum, request in request.reduce(sum + 5) { $0 + $1.count + 3 } }
+        let withSources = sources.reduce(requested) { $0 + $1.hash.count + ($1.text?.count ?? 0) + 6 }
+        return watched.reduce(keys.reduce(withSources) { $0 + $1.count + 3 }) { $0 + $1.key.count + 11 }
     }
 
     func write(to writer: inout ByteWriter) {
-        writer.write(database.number << 1 | (isTransaction ? 1 : 0))
+        writer.write(database.number << 1 | (isTransaction ? 1 : 0) | (position == nil ? 0 : Self.thirdLevelFlag))
         writer.write(replyVersion)
         writer.write(optional: user)
         writer.write(list: keys)
         watched.write(to: &writer)
         writer.write(list: requests) { $0.write(list: $1) }
+        guard let position else { return }
+        writer.write(position.rawValue)
+        writer.write(flag: isFirstAttempt)
+        writer.write(list: sources) { writer, source in
+            writer.write(counted: source.hash)
+            writer.write(optional: source.text)
+        }
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
         let flags = try reader.read(UInt8.self)
-        guard let database = Database(Int64(flags >> 1)) else { throw .malformed("the flags of a procedure") }
+        guard let database = Database(Int64((flags & ~Self.thirdLevelFlag) >> 1)) else { throw .malformed("the flags of a procedure") }
         let (version, user) = (try reader.read(UInt8.self), try reader.readOptional())
         let (keys, watched) = (try reader.readList(), try [WatchedKey](from: &reader))
         let requests = try reader.readList { (reader) throws(CodingError) in try reader.readList() }
-        guard !requests.contains([]) else { throw .malformed("a request without a name") }
+        guard !requests.contains(where: \.isEmpty) else { throw .malformed("a request without a name") }
         self.init(
             watched: watched, requests: requests, database: database, isTransaction: flags & 1 == 1, replyVersion: version, keys: keys,
             user: user)
+        guard flags & Self.thirdLevelFlag != 0 else { return }
+        position = Position(rawValue: try reader.read())
+        guard position != nil else { throw .malformed("the position of a procedure") }
+        isFirstAttempt = try reader.readFlag("whether a procedure is sent for the first time")
+        sources = try reader.readList { (item) throws(CodingError) in Source(hash: try item.readCounted(), text: try item.readOptional()) }
     }
+}
+
+extension Outcome {
+    /// A procedure's reply that no entry holds. It counts only as the answer to a first and only attempt.
+    package static func unlogged(_ reply: Bytes) -> Outcome { .values([reply]) }
 }

@@ -30,6 +30,11 @@ package struct SessionCommand: Hashable, Sendable {
         self.time = time
         self.answerBytesMax = answerBytesMax
     }
+
+    /// Below feature level 3 such a transaction is like any other.
+    var isPipelinedRead: Bool {
+        if answerBytesMax != nil, case .transaction(let transaction) = mutation { transaction.isPipelinedRead } else { false }
+    }
 }
 
 /// The byte form of a command, in the log (as the payload of an entry of kind *command*) and in a proposal that is sent to a leader. It is
@@ -109,6 +114,12 @@ extension SessionCommand: ByteForm {
 
     /// Whether the command has the form of version 2.
     package static func hasLongKey(_ bytes: [UInt8]) -> Bool { bytes.first == longKeyVersion }
+
+    /// Reads that one field. The command has been decoded or encoded before, so its bytes are complete.
+    package static func answeredBelow(in bytes: [UInt8]) -> UInt64 {
+        let offset = 20 + (Int(bytes[2]) << 8 | Int(bytes[3]))
+        return bytes.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
+    }
 
     /// Whether the leader has to add `answerBytesMax` to the command, from feature level 3 on.
     package static func needsAnswerLimit(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && hasAnswerLimit(kind: bytes[1]) }

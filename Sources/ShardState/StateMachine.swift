@@ -50,16 +50,22 @@ package struct StateMachine: Hashable, Sendable {
         switch sessions.admit(command, stamp: stamp) {
         case .settled(let outcome): return outcome
         case .fresh(let index):
-            isSecondLevel = command.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: command.mutation.kind)
-            answerBytesMax = command.answerBytesMax.map(Int.init) ?? .max
-            defer { (isSecondLevel, answerBytesMax) = (false, .max) }
-            let largestID = rows.largestID
-            let isServed = transfers.servesAll || transfers.serves(.mutation(command.mutation))
-            let outcome = isServed ? try perform(command.mutation, slot: slot, on: &rows) : .failed(.keysElsewhere)
-            if rows.largestID != largestID { try absentKeys.forgetWritten(by: command.mutation, in: rows) }
+            let outcome = try perform(command, slot: slot, on: &rows)
             sessions.keep(outcome, of: command, at: index)
             return outcome
         }
+    }
+
+    /// Carries out a command without asking its session. A leader also uses this to foresee what the end of its log will do.
+    package mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
+        isSecondLevel = command.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: command.mutation.kind)
+        answerBytesMax = command.answerBytesMax.map(Int.init) ?? .max
+        defer { (isSecondLevel, answerBytesMax) = (false, .max) }
+        let largestID = rows.largestID
+        let isServed = transfers.servesAll || transfers.serves(.mutation(command.mutation))
+        let outcome = isServed ? try perform(command.mutation, slot: slot, on: &rows) : .failed(.keysElsewhere)
+        if rows.largestID != largestID { try absentKeys.forgetWritten(by: command.mutation, in: rows) }
+        return outcome
     }
 
     private mutating func perform(_ mutation: Mutation, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
@@ -176,9 +182,23 @@ package struct StateMachine: Hashable, Sendable {
             return premises == nil ? .transaction(nil) : .failed(.outOfOrder)
         }
         if let premises, try !holds(premises, transaction.expected, in: rows) { return .failed(.outOfOrder) }
+        if !isSecondLevel, transaction.isPipelinedRead { return try answer(pipelined: transaction, from: rows) }
         let (outcome, changes) = try stage(transaction, slot: slot, over: rows)
         try changes?.commit(to: &rows, slot: slot)
         return outcome
+    }
+
+    /// The reads may be separate requests, so one whose answer is too large fails alone.
+    private func answer(pipelined transaction: Transaction, from rows: some ReadableRows) throws -> Outcome {
+        var outcomes: [Outcome] = []
+        var room = answerBytesMax
+        for case .query(let query) in transaction.commands {
+            let outcome = try answer(query, from: rows, at: rows.time)
+            let byteCount = outcome.byteCount
+            outcomes.append(byteCount <= room ? outcome : .failed(.answersTooLarge))
+            if byteCount <= room { room -= byteCount }
+        }
+        return .transaction(outcomes)
     }
 
     /// The changes come without their base. Otherwise the commit would copy all that the table has in memory.

@@ -47,6 +47,9 @@ package struct Transaction: Hashable, Sendable {
     package var isReadOnly: Bool {
         commands.allSatisfy { if case .query = $0 { true } else { false } }
     }
+
+    /// In the log, such a transaction holds reads that keep their order with the writes of a pipeline.
+    var isPipelinedRead: Bool { reply == nil && isReadOnly }
 }
 
 /// A key, and the slot of the command that wrote it last. If the key did not exist, its version in `AbsentKeys`, or 0.
@@ -70,6 +73,10 @@ package struct ExpectedRow: Hashable, Sendable {
     package let content: [UInt8]?
     package let expiresAt: UInt64?
 
+    /// A collection that an unapplied command makes has a number from here on, until it gets its own. It is expected with 0, which stands
+    /// for any number.
+    package static let firstProvisionalID: UInt64 = 1 << 61
+
     package init(key: [UInt8], content: RowContent?, expiresAt: UInt64?) {
         self.key = key
         self.content = content.map(Self.bytes)
@@ -80,9 +87,11 @@ package struct ExpectedRow: Hashable, Sendable {
     /// The last byte tells them apart.
     private static func bytes(of content: RowContent) -> [UInt8] {
         switch content {
-        case .collection(let collection): collection.bytes + [1 + collection.kind.rawValue]
-        case .string(let value) where value.count <= 64: value + [0]
-        case .string(let value): SHA1.hash(value) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
+        case .collection(var collection):
+            if collection.id >= firstProvisionalID { collection.id = 0 }
+            return collection.bytes + [1 + collection.kind.rawValue]
+        case .string(let value) where value.count <= 64: return value + [0]
+        case .string(let value): return SHA1.hash(value) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
         }
     }
 
@@ -94,7 +103,12 @@ package struct ExpectedRow: Hashable, Sendable {
 
     func holds(in rows: some ReadableRows) throws -> Bool {
         let state = try rows.state(of: key)
-        return try ExpectedRow(key: key, content: rows.content(of: key, state), expiresAt: state?.expiresAt) == self
+        var found = try rows.content(of: key, state)
+        if case .collection(var collection)? = found, content?.first == UInt8(ascii: "0") {
+            collection.id = 0
+            found = .collection(collection)
+        }
+        return ExpectedRow(key: key, content: found, expiresAt: state?.expiresAt) == self
     }
 }
 

@@ -75,8 +75,7 @@ final class Reports: Sendable {
                     case .applied(let slot, _): seen.appliedUpTo = slot
                     case .tableDurable(let slot): seen.durableUpTo = slot
                     case .pendingQueries, .expiry, .hashed, .rowsHashed, .snapshotOffered, .snapshotRead, .snapshotStored,
-                        .snapshotInstalled,
-                        .snapshotRefused:
+                        .snapshotInstalled, .snapshotRefused, .jobDone:
                         break
                     case .answers(let answers): seen.outcomes += answers
                     }

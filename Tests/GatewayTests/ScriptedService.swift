@@ -52,7 +52,7 @@ final class ScriptedService: CommandService {
 
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
     var knownLevel: UInt16 = .max
-    func featureLevel(of key: [UInt8]) -> UInt16 { knownLevel }
+    func featureLevel(of key: [UInt8]?) -> UInt16 { knownLevel }
     var shardCount = 1
     let replicasOfEachWrite = 1
 

@@ -64,7 +64,8 @@ enum FunctionCommands {
             name, arity: -3, ScriptCommands.flags(isReadOnly: isReadOnly), keys: ScriptCommands.keys(isReadOnly: isReadOnly), .scripting,
             since: "7.0.0", complexity: "Depends on the function that is executed.", summary,
             scriptRole: .callFunction(isReadOnly: isReadOnly)
-        ) { arguments, client, gateway in .procedure((0..<arguments.count).map(arguments.copy), keys: try keys(arguments, client, gateway))
+        ) { arguments, client, gateway in
+            .procedure(ProcedureRequest(words: (0..<arguments.count).map(arguments.copy), keys: try keys(arguments, client, gateway)))
         }
     }
 

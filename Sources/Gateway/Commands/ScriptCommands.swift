@@ -54,10 +54,7 @@ enum ScriptCommands {
             name, arity: -3, flags(isReadOnly: isReadOnly), keys: keys(isReadOnly: isReadOnly), .scripting,
             since: isReadOnly ? "7.0.0" : "2.6.0", complexity: "Depends on the script that is executed.", summary,
             scriptRole: .evaluate(reference)
-        ) { arguments, client, gateway in
-            let (all, keys) = try request(arguments, reference, client, gateway)
-            return .procedure(all, keys: keys)
-        }
+        ) { arguments, client, gateway in .procedure(try request(arguments, reference, client, gateway)) }
     }
 
     static func flags(isReadOnly: Bool) -> [CommandDescription.Flag] {
@@ -79,25 +76,31 @@ enum ScriptCommands {
         return .reply(.ok)
     }
 
-    /// A script's request as its leader gets it, with the source, and its keys as they are stored.
+    /// A script's request as its leader gets it, by the script's hash, and its keys as they are stored.
     static func request(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
-        throws(RequestError) -> (all: [[UInt8]], keys: [[UInt8]])
+        throws(RequestError) -> ProcedureRequest
     {
-        var call = try Script.Call(arguments, reference)
+        let call = try Script.Call(arguments, reference)
+        let source: Procedure.Source
         switch reference {
-        case .source: gateway.scripts.add(call.source)
+        case .source: source = Procedure.Source(hash: gateway.scripts.add(call.source), text: call.source)
         case .hash:
             let hash = call.source.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 + 32 : $0 }
-            guard let source = gateway.scripts.source(of: hash) else { throw .noScript }
-            call.source = source
+            source = Procedure.Source(hash: hash, text: gateway.scripts.cache.source(of: hash))
         }
+        guard let text = source.text else { throw .noScript }
         for key in call.keys where key.count > gateway.settings.keyBytesMax {
             throw RequestError("ERR key of \(key.count) bytes is over the limit of \(gateway.settings.keyBytesMax) (key-bytes)")
         }
-        let name = Array((reference.isReadOnly ? "EVAL_RO" : "EVAL").utf8)
-        let all = [name, call.source, Array(String(call.keys.count).utf8)] + call.keys + call.arguments
-        let (byteCount, bound) = (all.reduce(0) { $0 + $1.count + 3 }, gateway.limits.commandBytesMax)
+        var words = [reference.isReadOnly ? readOnlyName : name, source.hash, arguments.copy(2)]
+        words.reserveCapacity(arguments.count)
+        words += call.keys
+        words += call.arguments
+        let (byteCount, bound) = (words.reduce(text.count) { $0 + $1.count + 3 }, gateway.limits.commandBytesMax)
         guard byteCount <= bound else { throw RequestError("ERR a script's call of \(byteCount) bytes is over the limit of \(bound)") }
-        return (all, call.keys.map(client.database.stored))
+        return ProcedureRequest(words: words, source: source, keys: call.keys.map(client.database.stored))
     }
+
+    private static let name: Bytes = Bytes("EVALSHA".utf8)
+    private static let readOnlyName: Bytes = Bytes("EVALSHA_RO".utf8)
 }

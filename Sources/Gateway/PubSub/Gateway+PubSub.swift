@@ -57,8 +57,8 @@ extension Gateway {
         case .published(let publication):
             // Other nodes can't be made to wait.
             if !(0..<loop.all.count).contains(where: { loop.all.isFull($0) }) { _ = deliver(publication) }
-        case .script(let source): _ = scripts.keep(source)
-        case .scriptsForgotten: shared.scripts.withLock { $0.removeAll() }
+        case .script(let source): scripts.cache.insert(source)
+        case .scriptsForgotten: scripts.cache.removeAll()
         case .scriptsKilled: scripts.engine?.kill()
         }
     }

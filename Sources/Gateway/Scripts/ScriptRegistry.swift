@@ -1,4 +1,3 @@
-import Hashing
 import NIOCore
 package import Paxos
 import Scripting
@@ -9,6 +8,7 @@ import Synchronization
 package final class ScriptRegistry {
     /// Nil where no scripts can run.
     let engine: ScriptEngine?
+    let cache: ScriptCache
     private let shared: SharedGateway
     private let eventLoop: any EventLoop
     private let broadcast: (Broadcast) -> Void
@@ -19,26 +19,23 @@ package final class ScriptRegistry {
 
     init(engine: ScriptEngine?, shared: SharedGateway, eventLoop: any EventLoop, broadcast: @escaping (Broadcast) -> Void) {
         (self.engine, self.shared, self.eventLoop, self.broadcast) = (engine, shared, eventLoop, broadcast)
+        cache = engine?.cache ?? ScriptCache()
     }
 
     /// Of this node's clients, or of any client where this node leads.
     var isAnyRunning: Bool { shared.scriptsUnderway.load(ordering: .relaxed) > 0 || engine?.isBusy ?? false }
 
-    func add(_ source: [UInt8]) {
-        if keep(source) { broadcast(.script(source)) }
+    /// Returns the script's hash.
+    @discardableResult func add(_ source: [UInt8]) -> [UInt8] {
+        let (hash, isNew) = cache.insert(source)
+        if isNew { broadcast(.script(source)) }
+        return hash
     }
 
-    /// False if the script is known already.
-    func keep(_ source: [UInt8]) -> Bool {
-        let hash = SHA1.hexadecimal(source)
-        return shared.scripts.withLock { $0.insert(source, hash: hash) }
-    }
-
-    func source(of hash: [UInt8]) -> [UInt8]? { shared.scripts.withLock { $0.source(of: hash) } }
-    func source(named hash: String) -> [UInt8]? { source(of: Array(hash.lowercased().utf8)) }
+    func source(named hash: String) -> [UInt8]? { cache.source(of: Array(hash.lowercased().utf8)) }
 
     func flush() {
-        shared.scripts.withLock { $0.removeAll() }
+        cache.removeAll()
         broadcast(.scriptsForgotten)
     }
 
@@ -57,7 +54,7 @@ package final class ScriptRegistry {
     /// Also to be called for each new connection to a node. After a quick restart its streams have never counted as lost.
     package func share() {
         let isSharing = !unsharedScripts.isEmpty
-        unsharedScripts = shared.scripts.withLock { $0.hashes }[...]
+        unsharedScripts = cache.hashes[...]
         if !isSharing { shareSomeScripts() }
     }
 
@@ -65,7 +62,7 @@ package final class ScriptRegistry {
     private func shareSomeScripts() {
         var room = 1 << 20
         while room > 0, let hash = unsharedScripts.popFirst() {
-            guard let source = source(of: hash) else { continue }
+            guard let source = cache.source(of: hash) else { continue }
             broadcast(.script(source))
             room -= source.count + hash.count
         }

@@ -25,7 +25,6 @@ package final class SharedGateway: Sendable {
     let clients: Mutex<ClientDirectory>
     /// As many as `clients` has, to be read without its lock.
     let clientCount = Atomic(0)
-    let scripts = Mutex(ScriptCache())
     /// Scripts of this node's clients that are not answered yet.
     let scriptsUnderway = Atomic(0)
     let slowLog = Mutex(SlowLog())

@@ -9,21 +9,14 @@ package enum CommandKind: Int, Hashable, Sendable, CaseIterable {
 }
 
 extension CommandKind {
-    init(_ action: Action, _ kind: ClientFlow.Kind) {
-        if case .administration = action {
-            self = .other
-        } else {
-            switch kind {
-            case .query: self = .read
-            case .mutation: self = .write
-            case .procedure: self = .script
-            case .alone:
-                switch action {
-                case .watch: self = .read
-                case .mutation, .execute, .loadLibrary: self = .write
-                default: self = .other
-                }
-            }
+    /// `isReadOnly` concerns a transaction.
+    init(_ action: Action, isReadOnly: Bool) {
+        switch action {
+        case .query, .watch, .keys, .loadScript: self = .read
+        case .mutation, .loadLibrary: self = .write
+        case .procedure: self = .script
+        case .execute(let queued): self = queued.hasScripts ? .script : isReadOnly ? .read : .write
+        default: self = .other
         }
     }
 }

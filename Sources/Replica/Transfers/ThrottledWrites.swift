@@ -3,7 +3,7 @@ import Rows
 import ShardState
 
 /// Writes that wait at the leader, so that moving keys are copied faster than they change. The later writes of their sessions wait behind
-/// them. All other writes proceed. A script waits before it runs (`ProcedureQueue`), since its TTLs and IDs are as of that moment.
+/// them. All other writes proceed. A script waits before it runs, since its TTLs and IDs are as of that moment.
 struct ThrottledWrites {
     private var ranges: [KeyBounds] = []
     private var sessions: Set<SessionID> = []

@@ -13,6 +13,8 @@ package struct Sessions: Sendable {
     package static let outcomeBytesMax = 16 << 20
     /// The most sessions that may be open. Each process of a node opens one, which stays open until it expires.
     package static let sessionsMax = 1024
+    /// A pipeline's reads keep their outcomes up to these sizes: each one, and the session's sum. They must leave room for those of writes.
+    private static let keptReadBytesMax: (each: Int, all: Int) = (256 << 10, outcomeBytesMax / 4)
 
     /// Ascending by id.
     private var entries: [Entry] = []
@@ -71,7 +73,13 @@ package struct Sessions: Sendable {
         precondition(entries[index].session.id == command.session, "an outcome is kept in its own session")
         // A script whose premises have failed keeps its sequence for the next attempt, and the commands behind it wait for that.
         if case .failed(.outOfOrder) = outcome { return }
-        entries[index].session.keep(outcome, for: command.sequence)
+        var kept = outcome
+        if command.isPipelinedRead {
+            let room = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.kept.byteCount)
+            // Later writes may have been applied by the time of a retry, so the retry must not read again.
+            if outcome.byteCount > room { kept = .failed(.alreadyAnswered) }
+        }
+        entries[index].session.keep(kept, for: command.sequence)
     }
 
     /// The changes since the last call. The caller writes them in the same transaction as the rows.

@@ -196,6 +196,11 @@ private final class WeakExecutor: CommandExecutor {
         target?.execute(command, isLocal: isLocal, completion: completion)
     }
 
+    func answerAtOnce(_ query: Query) -> Outcome? {
+        onCommand()
+        return target?.answerAtOnce(query)
+    }
+
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }
 
     func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }

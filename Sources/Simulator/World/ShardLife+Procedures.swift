@@ -3,23 +3,16 @@ import Replica
 import Rows
 import ShardState
 
-/// Carries out one kind of procedure: it adds one to a number. Lua itself is not simulated.
+/// Carries out one kind of procedure, without Lua: it adds one to a number.
 extension ShardLife: ProcedurePort {
+    var quick: (any QuickProcedurePort)? { IncrementProcedure() }
+
+    func text(of source: Procedure.Source) -> Bytes? { source.text }
+
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        let key = procedure.keys[0]
-        rows.find([key]) { [weak self] found in
+        rows.find(procedure.keys) { [weak self] found in
             // Meanwhile other commands may write the key, and this replica may cease to lead.
-            self?.afterAWhile {
-                guard let row = found?.first else { return completion(nil) }
-                let value: [UInt8] = if case .string(let value)? = row?.content { value } else { [] }
-                let number = (Int64(String(decoding: value, as: UTF8.self)) ?? 0) + 1
-                let text = [UInt8](String(number).utf8)
-                let transaction = Transaction(
-                    conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)],
-                    commands: [.mutation(.write(Increment(key: key, by: 1)))], reply: text)
-                let written = FoundRow(content: .string(text), expiresAt: row?.expiresAt)
-                completion(ProcedureResult(transaction: transaction, written: [(key, written)], deletesAll: false))
-            }
+            self?.afterAWhile { completion(found.map { IncrementProcedure.result(procedure.keys[0], $0[0]) }) }
         }
     }
 
@@ -29,5 +22,23 @@ extension ShardLife: ProcedurePort {
             guard let self, !isOver else { return }
             life.perform(body)
         }
+    }
+}
+
+private struct IncrementProcedure: QuickProcedurePort {
+    /// Every fourth one is slow, so that both ways meet on one key.
+    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
+        guard !rows.time.isMultiple(of: 4) else { return nil }
+        return try? Self.result(procedure.keys[0], rows.row(of: procedure.keys[0]))
+    }
+
+    static func result(_ key: Key, _ row: FoundRow?) -> ProcedureResult {
+        let number = (Int64(String(decoding: (try? row?.value()) ?? [], as: UTF8.self)) ?? 0) + 1
+        let text = [UInt8](String(number).utf8)
+        let transaction = Transaction(
+            conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)],
+            commands: [.mutation(.write(Increment(key: key, by: 1)))], reply: text)
+        let written = FoundRow(content: .string(text), expiresAt: row?.expiresAt)
+        return ProcedureResult(transaction: transaction, written: [(key, written)], deletesAll: false)
     }
 }

@@ -1,6 +1,7 @@
-import Node
+import Commands
 import FaultVFS
 import Gateway
+import Node
 import Paxos
 import Replica
 import Routing

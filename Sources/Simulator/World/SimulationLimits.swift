@@ -48,6 +48,8 @@ struct SimulationLimits {
         shard.sessionTimeToLive = random.pick([600, 600, 20, isWide ? 20 : 6].map { TimeSpan.milliseconds($0 * 1000) })
         drawLog(&random)
         if seed >= 10_000, !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
+        // With few steps, the longer scripts or all of them run on their own thread.
+        shard.procedureStepsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
     }
 
     /// Production allows a message twice the bytes of a command.

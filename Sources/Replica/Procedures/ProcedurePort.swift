@@ -2,14 +2,24 @@ package import Commands
 package import Rows
 package import ShardState
 
-/// Carries out procedures beside the event loop. Its owner hands over one at a time for each shard.
+/// Carries out a shard's procedures.
 package protocol ProcedurePort: AnyObject {
-    /// `time` is the group's, in milliseconds since 1970. Calls `completion` once, on the owner's thread. Nil if the rows could not be read,
+    /// Nil if all procedures have to take the way of `run`.
+    var quick: (any QuickProcedurePort)? { get }
+    /// The text of a script that has come as its hash; nil if this node does not have it. A text that has come along is kept.
+    func text(of source: Procedure.Source) -> Bytes?
+    /// Runs a procedure on a thread of its own, one at a time. `time` is the group's, in milliseconds since 1970. Calls `completion` once, on the owner's thread. Nil if the rows could not be read,
     /// and nothing has happened.
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
 }
 
-/// The rows that a procedure sees. All answers to one procedure are of one state. To be called on the owner's thread, one call at a time.
+/// Carries out procedures on the table's thread.
+package protocol QuickProcedurePort: Sendable {
+    /// Nil if `rows` has refused a call or a charge. Nothing has happened then.
+    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult?
+}
+
+/// The rows that a procedure on its own thread sees. All answers to one procedure are of one state. To be called on the owner's thread, one call at a time.
 package protocol ProcedureRows: AnyObject {
     /// The group's level, which decides what some commands do.
     var featureLevel: UInt16 { get }
@@ -27,6 +37,16 @@ package struct FoundRow: Hashable, Sendable {
     package init(content: RowContent, expiresAt: UInt64?) {
         self.content = content
         self.expiresAt = expiresAt
+    }
+
+    package func value() throws(WrongKind) -> Bytes {
+        guard case .string(let value) = content else { throw WrongKind() }
+        return value
+    }
+
+    package func collection() throws(WrongKind) -> Collection {
+        guard case .collection(let collection) = content else { throw WrongKind() }
+        return collection
     }
 }
 

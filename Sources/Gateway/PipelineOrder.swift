@@ -1,0 +1,147 @@
+import Commands
+import DequeModule
+import Paxos
+import RESP
+import Replica
+import Routing
+import Rows
+import Scripting
+import ShardState
+import Synchronization
+
+/// Keeps the order of one connection's pipeline without waiting between its commands (docs/protocol.md, "Pipelines"). Reads and procedures
+/// that stand among writes travel in the writes' session, whose order the log keeps.
+///
+/// The way of a command depends on what follows it. So it is held until a write comes, or until the input has no more requests.
+final class PipelineOrder {
+    /// This many neighbouring reads share an entry. If more end a pipeline, they wait for its writes, and need no entry.
+    private static let readsOfEntryMax: Int = 8
+
+    private unowned let handler: ClientHandler
+    // Each with the sequence of its reply. All count as under way in the connection's flow.
+    private var reads: [(query: Query, sequence: Int)] = []
+    private var procedures: [(procedure: Procedure, sequence: Int)] = []
+    private var publications: Deque<(publication: Publication, sequence: Int)> = []
+
+    init(_ handler: ClientHandler) { self.handler = handler }
+
+    private var service: any CommandService { handler.gateway.service }
+
+    /// Whether writes are under way, or will be once the held procedures are sent.
+    var hasWrites: Bool {
+        handler.flow.underway > 0 && (handler.flow.kind == .mutation || handler.flow.underway == procedures.count)
+    }
+
+    /// Whether a read of these keys goes through the log, behind the writes.
+    func logsRead(of keys: @autoclosure () -> [Key]) -> Bool {
+        guard hasWrites else { return false }
+        let keys = keys()
+        return !keys.isEmpty && keepsOrder(keys.first) && service.refusal(ofTogether: keys) == nil
+    }
+
+    /// Below feature level 3, a procedure that meets a conflict is sent again behind later commands.
+    func keepsOrder(_ key: Key?) -> Bool { service.featureLevel(of: key) >= FeatureLevel.third.rawValue }
+
+    /// Call this before a command of the kind `mutation` begins.
+    func willJoinWrites() {
+        guard !procedures.isEmpty, hasWrites else { return }
+        handler.flow.kind = .mutation
+        for (procedure, sequence) in exchange(&procedures, with: []) { send(procedure, at: .amongCommands, sequence) }
+    }
+
+    /// Call this before a write is sent.
+    func willWrite() {
+        var rest = exchange(&reads, with: [])[...]
+        while let first = rest.first?.query.keys.all.first {
+            let group = rest.prefix(Self.readsOfEntryMax).prefix { service.refusal(ofTogether: [first] + $0.query.keys.all) == nil }
+            // The map may have changed since the first read was taken. It then gets its error from the service.
+            let sent = Array(group.isEmpty ? rest.prefix(1) : group)
+            rest = rest.dropFirst(sent.count)
+            log(sent)
+        }
+    }
+
+    func hold(_ query: Query, _ sequence: Int) { reads.append((query, sequence)) }
+
+    /// The message goes out once all earlier commands are answered. Later writes do not wait for that.
+    func hold(_ publication: Publication, _ sequence: Int) { publications.append((publication, sequence)) }
+
+    /// The procedure has begun in the connection's flow.
+    func take(_ procedure: Procedure, _ sequence: Int) {
+        handler.flow.procedureCount += 1
+        guard keepsOrder(procedure.keys.first) else {
+            sendProcedures(besides: 1)
+            return send(procedure.withSourcesInRequests, at: nil, sequence)
+        }
+        if handler.flow.kind == .mutation { send(procedure, at: .amongCommands, sequence) } else { procedures.append((procedure, sequence)) }
+    }
+
+    /// Call this when no further request can be taken at the moment.
+    func release() {
+        if !procedures.isEmpty { sendProcedures(besides: 0) }
+        while let (publication, sequence) = publications.first, handler.ring.isFirst(sequence) {
+            publications.removeFirst()
+            handler.flow.completed()
+            handler.fill(sequence, .reply(.integer(Int64(handler.gateway.publish(publication)))))
+        }
+        guard !reads.isEmpty else { return }
+        guard handler.flow.underway == reads.count else { return reads.count <= Self.readsOfEntryMax ? willWrite() : () }
+        handler.flow.kind = .query
+        for (query, sequence) in exchange(&reads, with: []) {
+            let shard = service.execute(.command(.query(query))) { [handler] in handler.completed(sequence, $0, isQuery: true) }
+            handler.ring.set(shard: shard, of: sequence)
+        }
+    }
+
+    /// `count` procedures that are under way come after the held ones.
+    private func sendProcedures(besides count: Int) {
+        var isFirst = handler.flow.underway == procedures.count + count
+        for (procedure, sequence) in exchange(&procedures, with: []) {
+            send(procedure, at: isFirst ? .first : .behindProcedures, sequence)
+            isFirst = false
+        }
+    }
+
+    /// A read has turned out to need a procedure. Later writes of the connection wait for its answer.
+    func sendFallback(_ procedure: Procedure, _ sequence: Int) {
+        handler.flow.procedureCount += 1
+        send(procedure, at: nil, sequence)
+    }
+
+    private func send(_ procedure: Procedure, at position: Procedure.Position?, _ sequence: Int) {
+        let (handler, gateway) = (handler, handler.gateway)
+        var procedure = procedure
+        procedure.position = position
+        gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
+        let shard = service.execute(.command(.mutation(.procedure(procedure)))) { reply in
+            gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
+            handler.flow.procedureCount -= 1
+            guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
+                return handler.completed(sequence, reply, isQuery: false)
+            }
+            for publication in answer.publications { _ = gateway.publish(publication) }
+            handler.flow.completed()
+            handler.answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
+        }
+        handler.ring.set(shard: shard, of: sequence)
+    }
+
+    private func log(_ reads: [(query: Query, sequence: Int)]) {
+        let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
+        let shard = service.execute(.command(.mutation(.transaction(transaction)))) { [handler] reply in
+            for (index, read) in reads.enumerated() {
+                var own = reply.ofLoggedRead
+                if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { own = .outcome(outcomes[index]) }
+                handler.completed(read.sequence, own, isQuery: true)
+            }
+        }
+        for read in reads { handler.ring.set(shard: shard, of: read.sequence) }
+    }
+}
+
+extension ServiceReply {
+    /// A read changes nothing, also if its entry is in the log.
+    var ofLoggedRead: ServiceReply {
+        if case .failed(.indeterminate) = self { .failed(.unavailable("no answer to this read came from its shard; try again")) } else { self }
+    }
+}

@@ -1,0 +1,38 @@
+import Commands
+internal import Paxos
+import Rows
+import ShardState
+
+/// A procedure that a leader has taken, with the sources of its scripts.
+final class ProcedureCall: Sendable {
+    let origin: NodeID
+    let id: UnappliedEffects.CommandID
+    /// As in `SessionCommand`.
+    let answeredBelow: UInt64
+    let previous: UInt64
+    let procedure: Procedure
+    /// The ballot under which the leader has taken it.
+    let ballot: Ballot
+
+    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, under ballot: Ballot) {
+        id = UnappliedEffects.CommandID(session: command.session, sequence: command.sequence)
+        (answeredBelow, previous) = (command.answeredBelow, command.previous)
+        (self.procedure, self.origin, self.ballot) = (procedure, origin, ballot)
+    }
+
+    /// What the log gets in its place. The effects answer with the script's reply. Under a lower limit on answers, their commands would act
+    /// differently from what the script has seen.
+    func entry(_ effects: Transaction, _ premises: Premises, at level: FeatureLevel) -> SessionCommand {
+        SessionCommand(
+            session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous,
+            mutation: .transaction(level >= .third ? effects.resting(on: premises) : effects), time: premises.time,
+            answerBytesMax: level >= .third ? UInt32(Outcome.bytesMax) : nil)
+    }
+
+    /// Effects whose condition never holds. The client's node gets the outcome that the session has kept, learns that another shard has
+    /// one of `keys`, or sends the procedure again.
+    func noEffects(naming keys: [Key]? = nil) -> Transaction {
+        let keys = keys ?? [procedure.keys.first ?? []]
+        return Transaction(conditions: keys.map { WatchedKey(key: $0, modifiedSlot: .max) }, commands: [])
+    }
+}

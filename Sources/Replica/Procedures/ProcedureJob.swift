@@ -1,0 +1,115 @@
+import Commands
+internal import Paxos
+import Rows
+import ShardState
+
+/// Runs the next procedures of a leader's queue on the table's thread, each behind the commands that come before it in the log.
+///
+/// The event loop makes one job at a time, and reads its results only after `jobDone`. So the job's state needs no lock.
+final class ProcedureJob: TableJob, @unchecked Sendable {
+    enum Verdict {
+        /// The log gets this command.
+        case entry([UInt8])
+        /// It has written nothing, and has seen only applied rows. Without a lease the log gets `orElse`.
+        case read(reply: Bytes, orElse: SessionCommand)
+        /// It has to run on its own thread. The later commands of its session were left out.
+        case slow
+    }
+
+    /// What the event loop knew when it made the job.
+    struct Moment {
+        /// The group's time.
+        let time: UInt64
+        /// The table has been given the proposals below this number.
+        let appliedBelow: UInt64
+        /// The table has been given all that is chosen.
+        let isTableCurrent: Bool
+        let unloggedUpTo: [SessionID: UInt64]
+        /// Each session's first command whose conditions or predecessor have failed.
+        let conflicts: [SessionID: UInt64]
+    }
+
+    let tail: LogTail
+    /// By the procedure's `Proposal.number`.
+    private(set) var verdicts: [UInt64: Verdict] = [:]
+    /// The number of the last proposal that the job has come to.
+    private(set) var reached: UInt64 = 0
+
+    private let proposals: [Proposal]
+    private let moment: Moment
+    private let port: any QuickProcedurePort
+    private let stepsMax: Int
+    private var usedSteps: Int = 0
+
+    /// `proposals` are those that `tail` does not know yet.
+    init(_ proposals: [Proposal], over tail: LogTail, at moment: Moment, port: any QuickProcedurePort, stepsMax: Int) {
+        (self.proposals, self.tail, self.moment, self.port, self.stepsMax) = (proposals, tail, moment, port, stepsMax)
+    }
+
+    func run(on rows: any ReadableRows, _ machine: StateMachine) throws {
+        tail.table.base = rows
+        defer { tail.table.base = MemoryRows() }
+        tail.forget(below: moment.appliedBelow)
+        var slowSessions: [SessionID] = []
+        for proposal in proposals {
+            // Entries and reads wait for the table meanwhile.
+            if usedSteps >= stepsMax { break }
+            reached = proposal.number
+            guard !slowSessions.contains(proposal.session) else { continue }
+            if let call = proposal.call {
+                let verdict = try run(call, number: proposal.number, machine)
+                if case .slow = verdict { slowSessions.append(proposal.session) }
+                verdicts[proposal.number] = verdict
+            } else if let command = try? SessionCommand(bytes: proposal.command) {
+                let id = UnappliedEffects.CommandID(session: command.session, sequence: command.sequence)
+                let isCarriedOut = id.session == .none || isNext(id, command.previous, command.answeredBelow, machine)
+                tail.append(command, number: proposal.number, isCarriedOut: isCarriedOut)
+            }
+        }
+    }
+
+    private func isNext(_ id: UnappliedEffects.CommandID, _ previous: UInt64, _ answeredBelow: UInt64, _ machine: StateMachine) -> Bool {
+        tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: moment.unloggedUpTo[id.session] ?? 0, machine.sessions)
+    }
+
+    private func run(_ call: ProcedureCall, number: UInt64, _ machine: StateMachine) throws -> Verdict {
+        // The forecast was wrong for it once, and might be again.
+        guard moment.conflicts[call.id.session] != call.id.sequence else { return .slow }
+        let time = max(moment.time, tail.time, tail.table.base.time)
+        guard isNext(call.id, call.previous, call.answeredBelow, machine) else {
+            let entry = call.entry(call.noEffects(), Premises(time: time), at: .third)
+            tail.append(entry, number: number, isCarriedOut: false)
+            return .entry(entry.bytes)
+        }
+        guard let (effects, rows) = try run(call.procedure, at: time, showsOnlyApplied: false, machine) else { return .slow }
+        let entry = call.entry(effects, rows.premises, at: .third)
+        if let reply = try reply(asRead: call.procedure, effects, rows, machine) {
+            tail.pass(call.id)
+            return .read(reply: reply, orElse: entry)
+        }
+        tail.append(entry, number: number, isCarriedOut: true)
+        return .entry(entry.bytes)
+    }
+
+    /// Nil if the procedure needs an entry. An unapplied command may yet fail, so a reply without an entry must not rest on one.
+    private func reply(asRead procedure: Procedure, _ effects: Transaction, _ rows: QuickRows, _ machine: StateMachine) throws -> Bytes? {
+        guard procedure.isFirstAttempt, moment.isTableCurrent, effects.isReadOnly, !rows.usesExpiry else { return nil }
+        guard rows.usesUnapplied else { return effects.reply }
+        // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
+        guard procedure.position == .first, let (earlier, applied) = try run(procedure, at: rows.time, showsOnlyApplied: true, machine)
+        else { return nil }
+        return earlier.isReadOnly && !applied.usesExpiry ? earlier.reply : nil
+    }
+
+    private func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool, _ machine: StateMachine) throws
+        -> (Transaction, QuickRows)?
+    {
+        let rows = QuickRows(tail, machine, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
+        let result = port.run(procedure, rows: rows)
+        if let failure = rows.failure, !(failure is NeedsOwnThread) { throw failure }
+        usedSteps += stepsMax - tail.table.stepsLeft
+        // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
+        guard let result, rows.failure == nil, !result.isStopped else { return nil }
+        return (result.transaction, rows)
+    }
+}

@@ -1,0 +1,147 @@
+import Commands
+internal import Paxos
+import Rows
+import ShardState
+
+/// Carries out procedures where this node leads the shard (docs/protocol.md, "Scripts").
+///
+/// A procedure waits in the queue of proposals like any command. It runs on the table's thread, and sees the commands before it. Its effects
+/// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that goes to `SlowProcedures`.
+final class Procedures {
+    private let port: any ProcedurePort
+    private let replica: Replica
+    private let table: any TablePort
+    private let stepsMax: Int
+    private let slow: SlowProcedures
+
+    private var ballot: Ballot?
+    /// Nil while it would know no proposal, and after it has been wrong.
+    private var tail: LogTail?
+    private var job: (job: ProcedureJob, ballot: Ballot?)?
+    private var unloggedUpTo: [SessionID: UInt64] = [:]
+    /// Each session's first command that has failed as out of order, until it has an outcome.
+    private var conflicts: [SessionID: UInt64] = [:]
+    /// Each session's highest procedure under any ballot. By this the leader knows a first attempt that the network has doubled.
+    private var highest: [SessionID: UInt64] = [:]
+    /// A node ignores an answer without an entry once it has sent the procedure again.
+    private var retriedUpTo: [SessionID: UInt64] = [:]
+
+    init(port: any ProcedurePort, replica: Replica, table: any TablePort, stepsMax: Int, holdTimeMax: TimeSpan) {
+        (self.port, self.replica, self.table, self.stepsMax) = (port, replica, table, stepsMax)
+        slow = SlowProcedures(port: port, replica: replica, holdTimeMax: holdTimeMax)
+        slow.onFinish = { [unowned self] in runNext() }
+    }
+
+    /// The next moment at which `tick` has something to do.
+    var deadline: Instant { slow.deadline }
+
+    func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
+        guard let command = try? SessionCommand(bytes: bytes), case .procedure(var procedure) = command.mutation else { return }
+        let (session, sequence) = (command.session, command.sequence)
+        if sequence > highest[session] ?? 0 { highest[session] = sequence } else if procedure.isFirstAttempt { return }
+        if !procedure.isFirstAttempt {
+            retriedUpTo[session] = max(sequence, retriedUpTo[session] ?? 0)
+            if replica.hasProposalRoom, let entry = replica.proposals.unlogged.entry(forRetry: command) {
+                replica.sessions.logged(sequence, of: session)
+                replica.proposals.add(entry)
+                return replica.timing.requestIteration()
+            }
+        }
+        for index in procedure.sources.indices { procedure.sources[index].text = port.text(of: procedure.sources[index]) }
+        guard let ballot = replica.status.leads, procedure.sources.allSatisfy({ $0.text != nil }) else {
+            return replica.onAnswer(.refused(origin, session, sequence, replica.notLeader))
+        }
+        let call = ProcedureCall(procedure, of: command, from: origin, under: ballot)
+        replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
+    }
+
+    /// Call this in each event loop iteration.
+    func tick() {
+        slow.tick()
+        runNext()
+    }
+
+    func applied(_ command: AppliedCommand) {
+        slow.applied(command)
+        guard replica.status.leads != nil, followLeader() else { return }
+        if command.outcome == .failed(.outOfOrder) {
+            // `LogTail` has counted on the command, and on those behind it.
+            (tail, unloggedUpTo[command.session]) = (nil, nil)
+            conflicts[command.session] = min(command.sequence, conflicts[command.session] ?? .max)
+        } else if !conflicts.isEmpty, command.sequence >= conflicts[command.session] ?? .max {
+            conflicts[command.session] = nil
+        }
+    }
+
+    /// Returns whether this replica leads.
+    @discardableResult private func followLeader() -> Bool {
+        if ballot != replica.status.leads { (ballot, tail, unloggedUpTo, conflicts) = (replica.status.leads, nil, [:], [:]) }
+        return ballot != nil
+    }
+
+    private func runNext() {
+        followLeader()
+        if job == nil {
+            if replica.proposals.firstNumber == nil { tail = nil }
+            if replica.proposals.procedureCount > 0 { startJob() }
+        }
+        slow.runNext()
+    }
+
+    private func startJob() {
+        // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
+        guard let quick = port.quick, replica.status.level >= .third, let time = replica.expiry.time else {
+            return replica.proposals.resolve(reached: 0) { _, call in runSlowly(call) }
+        }
+        // The table lacks what earlier leaders have left in the log.
+        guard replica.status.isReadable else { return }
+        let proposals = replica.proposals.number(all: tail == nil)
+        guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
+        let moment = ProcedureJob.Moment(
+            time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, unloggedUpTo: unloggedUpTo, conflicts: conflicts)
+        let next = ProcedureJob(proposals, over: tail ?? LogTail(stepsMax: stepsMax), at: moment, port: quick, stepsMax: stepsMax)
+        (job, tail) = ((next, ballot), next.tail)
+        table.run(next)
+    }
+
+    func jobDone() {
+        guard let (job, ballot) = job.take() else { return }
+        // The lease counts only if it holds after the rows were read.
+        let hasLease = replica.nowUnderLease != nil
+        guard followLeader(), ballot == self.ballot else { return }
+        replica.proposals.resolve(reached: job.reached) { proposal, call in
+            switch job.verdicts[proposal.number] {
+            case nil: .open
+            case .entry(let entry): propose(entry, for: call)
+            case .read(let reply, let entry): hasLease && answer(call, reply) ? .gone : propose(entry.bytes, for: call)
+            case .slow: runSlowly(call)
+            }
+        }
+    }
+
+    private func propose(_ entry: [UInt8], for call: ProcedureCall) -> ProposalQueue.Resolution {
+        if let refusal = replica.refusal(of: entry) {
+            tail = nil
+            replica.refuse(call, refusal)
+            return .gone
+        }
+        replica.sessions.logged(call.id.sequence, of: call.id.session)
+        return .entry(entry)
+    }
+
+    /// Returns false if the reply needs an entry after all.
+    private func answer(_ call: ProcedureCall, _ reply: Bytes) -> Bool {
+        // It must not take effect before the earlier commands of its connection.
+        guard call.procedure.position == .first || !replica.sessions.hasUnapplied(call.id.session) else { return false }
+        guard call.id.sequence > retriedUpTo[call.id.session] ?? 0, replica.proposals.unlogged.hasRoom(for: reply) else { return false }
+        replica.proposals.unlogged.add(reply, of: call)
+        unloggedUpTo[call.id.session] = call.id.sequence
+        replica.onAnswer(.unlogged(call, reply))
+        return true
+    }
+
+    private func runSlowly(_ call: ProcedureCall) -> ProposalQueue.Resolution {
+        slow.add(call, hasConflicted: conflicts[call.id.session] == call.id.sequence)
+        return .slow
+    }
+}

@@ -1,0 +1,75 @@
+package import Commands
+package import Rows
+package import ShardState
+
+/// The rows that a procedure sees on the table's thread, with plain calls and within a budget of steps. After a call has thrown, the run
+/// counts for nothing.
+package final class QuickRows {
+    /// The group's, in milliseconds since 1970.
+    package let time: UInt64
+    private(set) var premises: Premises
+    /// Whether an unapplied command names a key that the procedure has used.
+    private(set) var usesUnapplied: Bool = false
+    /// Whether a key or field that the procedure has used expires between the log's time and its own. Another leader might still find it.
+    private(set) var usesExpiry: Bool = false
+    /// `NeedsOwnThread`, or an error of the table.
+    private(set) var failure: (any Error)?
+
+    private let tail: LogTail
+    private var machine: StateMachine
+
+    /// With `showsOnlyApplied` the unapplied commands are ignored.
+    init(_ tail: LogTail, _ machine: StateMachine, at time: UInt64, showsOnlyApplied: Bool, stepsMax: Int) {
+        (self.tail, self.machine, self.time, premises) = (tail, machine, time, Premises(time: time))
+        (tail.table.time, tail.table.stepsLeft, tail.table.showsOnlyBase) = (time, stepsMax, showsOnlyApplied)
+    }
+
+    /// A step is about one instruction of Lua.
+    package func charge(_ steps: Int) throws { try noting { try tail.table.charge(steps) } }
+
+    /// The row may have expired at `time`.
+    package func row(of key: Key) throws -> FoundRow? {
+        try noting {
+            guard machine.transfers.serves(key) else { throw NeedsOwnThread() }
+            if !tail.table.showsOnlyBase, tail.concerns(key) {
+                usesUnapplied = true
+                try tail.stage(key, &machine)
+            }
+            guard let row = try tail.table.row(of: key) else { return nil }
+            if isDue(row.expiresAt, at: time) { usesExpiry = true }
+            if case .collection(let hash) = row.content, hash.kind == .hash, isDue(hash.details.first, at: time) { usesExpiry = true }
+            return row
+        }
+    }
+
+    /// For a collection that `row` has returned.
+    package func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
+        try noting { try tail.table.element(at: subkey, of: collection) }
+    }
+
+    package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        try noting { try tail.table.elements(in: range, of: collection, limit: limit) }
+    }
+
+    /// Answers for libraries, and for watched keys that no unapplied command names.
+    package func answer(_ query: Query) throws -> Outcome {
+        try noting {
+            switch query {
+            case .libraries:
+                let outcome = try machine.answer(query, from: tail.table)
+                premises.libraries = Premises.digest(of: outcome)
+                return outcome
+            case .modifiedSlots(let keys) where !keys.contains(where: tail.concerns): return try machine.answer(query, from: tail.table)
+            default: throw NeedsOwnThread()
+            }
+        }
+    }
+
+    private func noting<Value>(_ body: () throws -> Value) throws -> Value {
+        if let failure { throw failure }
+        do { return try body() } catch {
+            failure = error
+            throw error
+        }
+    }
+}

@@ -1,0 +1,190 @@
+import Commands
+internal import DequeModule
+internal import Paxos
+import Rows
+import ShardState
+
+/// Carries out procedures on a thread of their own, one after the other, while the table goes on applying (docs/protocol.md, "Scripts"). The
+/// later commands of a procedure's session wait for it. Other commands do not.
+///
+/// The entry says what the procedure has found: if another command has changed that meanwhile, nothing happens. The procedure then runs
+/// again exclusively, while other writes are held back.
+final class SlowProcedures {
+    private struct Waiting {
+        let call: ProcedureCall
+        var isExclusive: Bool
+    }
+
+    private let port: any ProcedurePort
+    private let replica: Replica
+    /// Called after each run. It has to call `runNext`.
+    var onFinish: () -> Void = {}
+
+    private var ballot: Ballot?
+    /// At most one of each session.
+    private var waiting: Deque<Waiting> = []
+    private var running: ProcedureView?
+    private var unapplied = UnappliedEffects()
+    /// Each session's last procedure that has an outcome. A late copy of it does not run.
+    private var settledUpTo: [SessionID: UInt64] = [:]
+    private var hold: WriteHold
+    private var contended = ContendedKeys()
+
+    init(port: any ProcedurePort, replica: Replica, holdTimeMax: TimeSpan) {
+        self.port = port
+        self.replica = replica
+        hold = WriteHold(replica, timeMax: holdTimeMax)
+    }
+
+    /// The replica is gone, and a script may outlive it. Its thread must not wait for rows.
+    deinit { running?.fail(.unavailable) }
+
+    private var now: Instant { replica.timing.now }
+
+    /// The next moment at which `tick` has something to do.
+    var deadline: Instant { hold.deadline }
+
+    func add(_ call: ProcedureCall, hasConflicted: Bool) {
+        followLeader()
+        waiting.append(Waiting(call: call, isExclusive: hasConflicted || contended.includes(call.procedure.keys, at: now)))
+    }
+
+    /// Call this in each event loop iteration.
+    func tick() {
+        followLeader()
+        if hold.deadline != .distantFuture, now >= hold.deadline {
+            hold.release()
+            running?.holdHasEnded()
+        }
+    }
+
+    func applied(_ command: AppliedCommand) {
+        guard !unapplied.isEmpty, let keys = unapplied.remove(.init(session: command.session, sequence: command.sequence)) else { return }
+        if command.outcome != .failed(.outOfOrder) {
+            settledUpTo[command.session] = max(command.sequence, settledUpTo[command.session] ?? 0)
+        }
+        // Below feature level 3 a conflict is an outcome like that of a watched key.
+        if command.outcome == .failed(.outOfOrder) || command.outcome == .transaction(nil) {
+            contended.add(keys, at: now)
+            if let view = running, view.usesUnapplied { view.fail(.conflict) }
+        }
+        running?.effectsWereApplied()
+    }
+
+    private func followLeader() {
+        guard ballot != replica.status.leads else { return }
+        ballot = replica.status.leads
+        unapplied = UnappliedEffects()
+        settledUpTo = [:]
+        hold.release()
+        let refused = waiting
+        waiting = []
+        for procedure in refused { refuse(procedure.call) }
+        running?.fail(.unavailable)
+    }
+
+    private func refuse(_ call: ProcedureCall, _ refusal: Refusal? = nil) {
+        replica.refuse(call, refusal ?? replica.notLeader)
+        if call.ballot == replica.status.leads { replica.proposals.resume(call.id.session) }
+        replica.timing.requestIteration()
+    }
+
+    func runNext() {
+        while running == nil, let next = waiting.first {
+            let call = next.call
+            guard let time = replica.expiry.time else {
+                refuse(waiting.removeFirst().call)
+                continue
+            }
+            // The first copy's outcome also answers a retry.
+            guard !unapplied.contains(call.id) else {
+                replica.proposals.resume(waiting.removeFirst().call.id.session)
+                replica.timing.requestIteration()
+                continue
+            }
+            guard call.id.sequence > settledUpTo[call.id.session] ?? 0 else {
+                propose(call.noEffects(), for: waiting.removeFirst().call, Premises(time: time))
+                continue
+            }
+            // To end a hold for one procedure would cost the next exclusive one another commit.
+            let isExclusive = next.isExclusive || hold.lasts(at: now) || contended.includes(call.procedure.keys, at: now)
+            if !isExclusive { hold.release() }
+            guard !isExclusive || hold.acquire(areEffectsApplied: unapplied.isEmpty, at: now), !unapplied.deletesAll else { return }
+            run(waiting.removeFirst().call, at: time, isExclusive: isExclusive)
+        }
+        if running == nil { hold.release() }
+    }
+
+    private func run(_ call: ProcedureCall, at time: UInt64, isExclusive: Bool) {
+        let view = ProcedureView(
+            at: time, featureLevel: replica.status.level.rawValue, isExclusive: isExclusive,
+            unapplied: { [weak self] in self?.unapplied ?? UnappliedEffects() },
+            table: { [weak replica] query, completion in
+                guard let replica else { return completion(nil) }
+                replica.readLocally(query, atLogTime: true) { completion($0.outcome) }
+            })
+        running = view
+        port.run(call.procedure, at: time, rows: view) { [weak self] result in self?.finished(call, view, result) }
+    }
+
+    private func finished(_ call: ProcedureCall, _ view: ProcedureView, _ result: ProcedureResult?) {
+        followLeader()
+        running = nil
+        switch (view.failure, result) {
+        // A stopped script has no conditions. It may have met effects that will not happen, beside the writes that prevent them.
+        case (nil, let result?) where result.isStopped && view.usesUnapplied && !view.isExclusive && !unapplied.isEmpty:
+            repeatExclusively(call)
+        case (nil, let result?):
+            propose(result, for: call, result.isStopped ? Premises(time: view.premises.time) : view.premises)
+        case (.moved(let keys)?, _): propose(call.noEffects(naming: keys), for: call, Premises(time: view.premises.time))
+        case (.conflict?, _) where !view.isExclusive:
+            contended.add(call.procedure.keys, at: now)
+            repeatExclusively(call)
+        case (.needsExclusiveRun?, _): repeatExclusively(call)
+        default: refuse(call)
+        }
+        onFinish()
+        // The hold may have a new deadline.
+        replica.timing.requestIteration()
+    }
+
+    private func repeatExclusively(_ call: ProcedureCall) { waiting.prepend(Waiting(call: call, isExclusive: true)) }
+
+    private func propose(_ effects: Transaction, for call: ProcedureCall, _ premises: Premises) {
+        propose(ProcedureResult(transaction: effects, written: [], deletesAll: false), for: call, premises)
+    }
+
+    private func propose(_ result: ProcedureResult, for call: ProcedureCall, _ premises: Premises) {
+        let (id, entry) = (call.id, call.entry(result.transaction, premises, at: replica.status.level).bytes)
+        if let refusal = replica.refusal(of: entry) { return refuse(call, refusal) }
+        replica.sessions.logged(id.sequence, of: id.session)
+        replica.proposals.add(effects: Proposal(origin: call.origin, session: id.session, sequence: id.sequence, command: entry))
+        unapplied.add(result, of: id, naming: call.procedure.keys)
+        replica.timing.requestIteration()
+        // Another call of a script that lists keys would be slow too. It shares this hold, or it would cost a commit of its own.
+        let next = replica.proposals.takeParked(of: id.session) {
+            premises.keySet != nil && $0.procedure.requests.first?.prefix(2) == call.procedure.requests.first?.prefix(2)
+        }
+        if let next { waiting.append(Waiting(call: next, isExclusive: true)) } else { replica.proposals.resume(id.session) }
+    }
+}
+
+/// The keys of procedures that have recently met a conflict. Procedures that name one of them run exclusively from the start.
+private struct ContendedKeys {
+    private static let memory = TimeSpan.milliseconds(1000)
+    private static let countMax = 4096
+
+    /// The empty key also stands for procedures that name none.
+    private var keys: Set<[UInt8]> = []
+    private var until = Instant.zero
+
+    func includes(_ named: [[UInt8]], at now: Instant) -> Bool {
+        now < until && (named.isEmpty ? keys.contains([]) : named.contains(where: keys.contains))
+    }
+
+    mutating func add(_ named: [[UInt8]], at now: Instant) {
+        if now >= until || keys.count >= Self.countMax { keys = [] }
+        keys.formUnion(named.isEmpty ? [[]] : Array(named.prefix(Self.countMax)))
+        until = now + Self.memory
+    }
+}

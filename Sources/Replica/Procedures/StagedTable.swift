@@ -1,0 +1,143 @@
+import Commands
+import Rows
+import ShardState
+
+/// Too much work for the table's thread, or a question that only the table as a whole can answer.
+struct NeedsOwnThread: Error {}
+
+/// A table's rows, and over them what unapplied commands will make of some keys. Each call costs steps, and throws `NeedsOwnThread` once
+/// there are none left. Confined to the table's thread.
+final class StagedTable: Rows {
+    /// The applied rows while a job runs, and no rows otherwise.
+    var base: any ReadableRows = MemoryRows()
+    var time: UInt64 = 0
+    var stepsLeft: Int = 0
+    /// Reads ignore what is staged.
+    var showsOnlyBase: Bool = false
+
+    /// Nil for a key that will not exist.
+    private var rows: [Key: FoundRow?] = [:]
+    private var elements: [UInt64: SortedMap] = [:]
+    private(set) var nextCollection: UInt64 = ExpectedRow.firstProvisionalID
+
+    // A step is about one instruction of Lua.
+    private static let rowSteps: Int = 100
+    private static let elementSteps: Int = 30
+    private static let bytesOfStep: Int = 32
+
+    /// The table has caught up with the key's staged commands.
+    func forget(_ key: Key) {
+        if case .collection(let collection)? = rows.removeValue(forKey: key)??.content { elements[collection.id] = nil }
+    }
+
+    func forgetAll() { (rows, elements) = ([:], [:]) }
+
+    func charge(_ steps: Int) throws(NeedsOwnThread) {
+        stepsLeft -= min(steps, stepsLeft + 1)
+        if stepsLeft < 0 { throw NeedsOwnThread() }
+    }
+
+    // MARK: Reading
+
+    /// Also a row that has expired after the base's time.
+    func row(of key: Key) throws -> FoundRow? {
+        try charge(Self.rowSteps)
+        if !showsOnlyBase, let row = rows[key] { return row }
+        guard let state = try base.state(of: key), let content = try base.content(of: key, state) else { return nil }
+        if case .string(let value) = content { try charge(value.count / Self.bytesOfStep) }
+        return FoundRow(content: content, expiresAt: state.expiresAt)
+    }
+
+    private func existing(_ key: Key) throws -> FoundRow? { try row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 } }
+
+    func value(of key: Key) throws -> Bytes? { try existing(key)?.value() }
+    func length(of key: Key) throws -> Int? { try value(of: key)?.count }
+    func collection(of key: Key) throws -> Collection? { try existing(key)?.collection() }
+
+    /// A staged row has no slot yet, and no client can have watched it.
+    func state(of key: Key) throws -> KeyState? {
+        try charge(Self.rowSteps)
+        let staged = rows[key].map { row in row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) } }
+        return try (staged ?? base.state(of: key)).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
+    }
+
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
+        try charge(Self.rowSteps)
+        if !showsOnlyBase, let change = elements[collection]?[subkey] { return change }
+        guard collection < ExpectedRow.firstProvisionalID, let value = try base.element(at: subkey, of: collection) else { return nil }
+        try charge(value.count / Self.bytesOfStep)
+        return value
+    }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        try charge(Self.rowSteps)
+        // A page that is cut short here uses up the steps.
+        let limit = min(limit, stepsLeft / Self.elementSteps + 1)
+        let layers = showsOnlyBase ? [] : elements[collection].map { [$0] } ?? []
+        let found = try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
+            collection < ExpectedRow.firstProvisionalID ? try base.elements(in: range, of: collection, limit: limit) : []
+        }
+        try charge(found.reduce(0) { $0 + Self.elementSteps + ($1.subkey.count + $1.value.count) / Self.bytesOfStep })
+        return found
+    }
+
+    // Nothing that is staged depends on these: a command that lists keys changes none, and a flush is not staged.
+    func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: Key)] { [] }
+    var count: UInt64 { base.count }
+    var others: OtherDatabases { base.others }
+    var largestID: UInt64 { base.largestID }
+
+    // MARK: Writing
+
+    func put(_ key: Key, _ value: Bytes, expiry: Expiry, slot: UInt64) throws {
+        try charge(value.count / Self.bytesOfStep)
+        let expiresAt = try instant(expiry, of: key)
+        forget(key)
+        rows[key] = FoundRow(content: .string(value), expiresAt: expiresAt)
+    }
+
+    func put(_ key: Key, _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
+        if collection.id == nextCollection { nextCollection += 1 }
+        let expiresAt = try instant(expiry, of: key)
+        var stored = collection
+        // The row of a hash whose fields expire also holds the key's own expiry, and a script expects the row as it will be stored.
+        if collection.kind == .hash, !collection.details.isEmpty {
+            stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value) ?? collection
+        }
+        rows[key] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
+    }
+
+    private func instant(_ expiry: Expiry, of key: Key) throws -> UInt64? {
+        switch expiry {
+        case .never: nil
+        case .unchanged: try state(of: key)?.expiresAt
+        case .at(let instant): instant
+        }
+    }
+
+    func remove(_ key: Key) throws -> Bool {
+        let existed = try state(of: key) != nil
+        forget(key)
+        release(key)
+        return existed
+    }
+
+    func release(_ key: Key) { rows[key] = .some(nil) }
+
+    func putElement(_ value: Bytes, at subkey: Bytes, of collection: UInt64) throws {
+        try charge(Self.elementSteps)
+        elements[collection, default: SortedMap()].update(value, for: subkey)
+    }
+
+    func removeElement(at subkey: Bytes, of collection: UInt64) throws {
+        try charge(Self.elementSteps)
+        elements[collection, default: SortedMap()].update(nil, for: subkey)
+    }
+
+    func removeElements(of collection: Collection) { elements[collection.id] = nil }
+
+    // `LogTail` sets the time. It stages neither a flush nor keys that move, which use the others.
+    func advance(to time: UInt64) {}
+    func forgetTime() {}
+    func removeAll() {}
+}

@@ -1,0 +1,49 @@
+import DequeModule
+import Hashing
+import Synchronization
+
+/// The scripts that `EVALSHA` finds, by the hash of their source. Every node has those that any node was given since it started.
+package final class ScriptCache: Sendable {
+    private struct State {
+        var sources: [[UInt8]: [UInt8]] = [:]
+        /// `EVAL` comes with the same source again and again, and a look-up costs a tenth of SHA-1.
+        var hashes: [[UInt8]: [UInt8]] = [:]
+        var order: Deque<[UInt8]> = []
+        var byteCount: Int = 0
+    }
+
+    /// The oldest make room for new ones.
+    private static let byteCountMax: Int = 64 << 20
+
+    private let state: Mutex<State> = Mutex(State())
+
+    package init() {}
+
+    package var count: Int { state.withLock { $0.sources.count } }
+
+    /// In the order in which they came.
+    package var hashes: [[UInt8]] { state.withLock { Array($0.order) } }
+
+    /// `hash` is in lower case.
+    package func source(of hash: [UInt8]) -> [UInt8]? { state.withLock { $0.sources[hash] } }
+
+    @discardableResult package func insert(_ source: [UInt8]) -> (hash: [UInt8], isNew: Bool) {
+        if let hash = state.withLock({ $0.hashes[source] }) { return (hash, false) }
+        let hash = SHA1.hexadecimal(source)
+        return state.withLock { state in
+            guard state.sources[hash] == nil else { return (hash, false) }
+            (state.sources[hash], state.hashes[source]) = (source, hash)
+            state.order.append(hash)
+            state.byteCount += source.count
+            while state.byteCount > Self.byteCountMax, state.order.count > 1,
+                let oldest = state.sources.removeValue(forKey: state.order.removeFirst())
+            {
+                state.hashes[oldest] = nil
+                state.byteCount -= oldest.count
+            }
+            return (hash, true)
+        }
+    }
+
+    package func removeAll() { state.withLock { $0 = State() } }
+}
