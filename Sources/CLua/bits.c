@@ -5,6 +5,7 @@
 
 /// The number's lowest 32 bits, rounded to an integer.
 static uint32_t bitsOf(lua_State *lua, int index) {
+    chargeConversion(lua, index);
     double number = luaL_checknumber(lua, index);
     if (isnan(number) || isinf(number)) return 0;
     return (uint32_t)(int64_t)fmod(nearbyint(number), 4294967296.0);

@@ -5,12 +5,7 @@
 
 /// Functions that a library registers while it is loaded. In Lua's registry stands an array of them, each a table with its fields.
 
-static const char functionsKey, callKey, protectedCallKey;
-
-static void pushRegistered(lua_State *lua) {
-    lua_pushlightuserdata(lua, (void *)&functionsKey);
-    lua_gettable(lua, LUA_REGISTRYINDEX);
-}
+static void pushRegistered(lua_State *lua) { lua_rawgeti(lua, LUA_REGISTRYINDEX, functionsKey); }
 
 static int isName(const char *name) {
     if (name[0] == '\0') return 0;
@@ -20,7 +15,9 @@ static int isName(const char *name) {
 
 /// The function of this name, among those in the array on top of the stack; pushed, or false.
 static int find(lua_State *lua, const char *name) {
+    size_t steps = 5 + strlen(name) / bytesPerStep;
     for (int index = 1; index <= (int)lua_objlen(lua, -1); index++) {
+        charge(lua, steps);
         lua_rawgeti(lua, -1, index);
         lua_getfield(lua, -1, "name");
         // Redis does not tell upper from lower case here.
@@ -57,6 +54,7 @@ static int takeNamed(lua_State *lua) {
         } else if (strcmp(name, "flags") == 0) {
             if (!lua_istable(lua, -1)) return refuse(lua, "flags argument to redis.register_function must be a table representing function flags");
             for (int index = 1; index <= (int)lua_objlen(lua, -1); index++) {
+                charge(lua, 5);
                 lua_rawgeti(lua, -1, index);
                 const char *flag = lua_type(lua, -1) == LUA_TSTRING ? lua_tostring(lua, -1) : "";
                 int isReadOnly = strcmp(flag, "no-writes") == 0;
@@ -98,6 +96,7 @@ static int registerFunction(lua_State *lua) {
     lua_getfield(lua, -1, "name");
     const char *name = lua_tostring(lua, -1);
     if (!name) return refuse(lua, "redis.register_function must get a function name argument");
+    charge(lua, 20 + lua_objlen(lua, -1));
     if (!isName(name) || strlen(name) != lua_objlen(lua, -1)) {
         return refuse(lua, "Function names can only contain letters, numbers, or underscores(_) and must be at least one character long");
     }
@@ -112,25 +111,23 @@ static int registerFunction(lua_State *lua) {
 }
 
 /// Moves a field of the table on top of the stack into the registry, or back.
-static void moveField(lua_State *lua, const char *field, const char *key, int isBack) {
-    lua_pushlightuserdata(lua, (void *)key);
-    if (isBack) lua_gettable(lua, LUA_REGISTRYINDEX); else lua_getfield(lua, -2, field);
+static void moveField(lua_State *lua, const char *field, int key, int isBack) {
     if (isBack) {
-        lua_setfield(lua, -2, field);
-        return;
+        lua_rawgeti(lua, LUA_REGISTRYINDEX, key);
+    } else {
+        lua_getfield(lua, -1, field);
+        lua_rawseti(lua, LUA_REGISTRYINDEX, key);
+        lua_pushnil(lua);
     }
-    lua_settable(lua, LUA_REGISTRYINDEX);
-    lua_pushnil(lua);
     lua_setfield(lua, -2, field);
 }
 
 void beginLoading(lua_State *lua) {
-    lua_pushlightuserdata(lua, (void *)&functionsKey);
     lua_newtable(lua);
-    lua_settable(lua, LUA_REGISTRYINDEX);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, functionsKey);
     lua_getglobal(lua, "redis");
-    moveField(lua, "call", &callKey, 0);
-    moveField(lua, "pcall", &protectedCallKey, 0);
+    moveField(lua, "call", callKey, 0);
+    moveField(lua, "pcall", protectedCallKey, 0);
     lua_pushcfunction(lua, registerFunction);
     lua_setfield(lua, -2, "register_function");
     lua_pop(lua, 1);
@@ -138,8 +135,8 @@ void beginLoading(lua_State *lua) {
 
 void endLoading(lua_State *lua) {
     lua_getglobal(lua, "redis");
-    moveField(lua, "call", &callKey, 1);
-    moveField(lua, "pcall", &protectedCallKey, 1);
+    moveField(lua, "call", callKey, 1);
+    moveField(lua, "pcall", protectedCallKey, 1);
     lua_pushnil(lua);
     lua_setfield(lua, -2, "register_function");
     lua_pop(lua, 1);

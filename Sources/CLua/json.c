@@ -35,6 +35,7 @@ typedef struct {
 
 static void add(Text *text, const char *bytes, size_t count) {
     if (count == 0) return;
+    charge(text->lua, 1 + count / bytesPerStep);
     if (text->capacity - text->count < count) {
         size_t capacity = 2 * (text->count + count);
         char *larger = lua_newuserdata(text->lua, capacity);
@@ -51,6 +52,7 @@ static void addCharacter(Text *text, char character) { add(text, &character, 1);
 
 static void addString(Text *text, const char *string, size_t count) {
     static const char escapes[128] = {['"'] = '"', ['\\'] = '\\', ['/'] = '/', ['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f', ['\r'] = 'r'};
+    charge(text->lua, count);
     addCharacter(text, '"');
     size_t start = 0;
     for (size_t index = 0; index < count; index++) {
@@ -78,6 +80,7 @@ static void addNumber(Text *text, const Settings *settings, int index) {
         if (settings->encodesInvalidNumbers == 2) return add(text, "null", 4);
         if (isnan(number)) return add(text, "nan", 3);
     }
+    charge(text->lua, numberTextSteps);
     char digits[64];
     add(text, digits, (size_t)snprintf(digits, sizeof digits, "%.*g", settings->precision, number));
 }
@@ -86,6 +89,7 @@ static void addNumber(Text *text, const Settings *settings, int index) {
 static int arrayLength(lua_State *lua, const Settings *settings) {
     double largest = 0, count = 0;
     for (lua_pushnil(lua); lua_next(lua, -2); lua_pop(lua, 1)) {
+        charge(lua, 2);
         double key = lua_type(lua, -2) == LUA_TNUMBER ? lua_tonumber(lua, -2) : 0;
         if (key < 1 || floor(key) != key || key > INT32_MAX) {
             lua_pop(lua, 2);
@@ -280,6 +284,7 @@ static int takes(Input *input, const char *word) {
 /// The next token. The value of a string, a number and so on is pushed. `place` says where it begins, and `problem` what is wrong.
 static Token nextToken(Input *input, int *place, const char **problem) {
     while (input->next < input->end && strchr(" \t\n\r", *input->next) && *input->next) input->next++;
+    charge(input->lua, 3);
     *place = (int)(input->next - input->start) + 1;
     if (input->next >= input->end) return end;
     char character = *input->next;
@@ -360,6 +365,7 @@ static int decode(lua_State *lua) {
     size_t count;
     const char *text = luaL_checklstring(lua, 1, &count);
     if (count >= 2 && (!text[0] || !text[1])) return luaL_error(lua, "JSON parser does not support UTF-16 or UTF-32");
+    charge(lua, count);
     Input input = {lua, settingsOf(lua), text, text, text + count, 0};
     int place;
     const char *problem = NULL;

@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/// Keys in Lua's registry.
-static const char compiledKey, chunkNamesKey;
-
 /// So many compiled scripts are kept.
-enum { compiledMax = 1000, stepsBetweenChecks = 5000 };
+enum { compiledMax = 1000 };
+
+static int performRun(lua_State *lua);
+static int describeError(lua_State *lua);
 
 static void *allocate(void *owner, void *block, size_t oldSize, size_t newSize) {
     ScriptMachine *machine = owner;
@@ -17,7 +17,8 @@ static void *allocate(void *owner, void *block, size_t oldSize, size_t newSize) 
         return NULL;
     }
     if (newSize > oldSize && machine->memory + (newSize - oldSize) > machine->memoryMax) return NULL;
-    void *moved = realloc(block, newSize);
+    if (newSize > oldSize) countAllocation(machine, oldSize, newSize);
+    void *moved = block ? realloc(block, newSize) : malloc(newSize);
     if (moved) machine->memory = machine->memory - oldSize + newSize;
     return moved;
 }
@@ -26,16 +27,6 @@ ScriptMachine *machineOf(lua_State *lua) {
     void *owner;
     lua_getallocf(lua, &owner);
     return owner;
-}
-
-static void checkTime(lua_State *lua, lua_Debug *place) {
-    (void)place;
-    ScriptMachine *machine = machineOf(lua);
-    if (!machine->isStopped) machine->isStopped = machine->host.shouldStop(machine->host.owner);
-    if (!machine->isStopped) return;
-    // A script that catches the error gets it again at its next step.
-    lua_sethook(lua, checkTime, LUA_MASKCOUNT, 1);
-    luaL_error(lua, "stopped");
 }
 
 // MARK: Making a machine
@@ -75,19 +66,28 @@ static int openAll(lua_State *lua) {
         lua_pushnil(lua);
         lua_setglobal(lua, removed[index]);
     }
+    chargeLibrary(lua);
+    openControl(lua);
     openSandbox(lua);
     // Lua's parser lets its collector take the name of what it reads, unless somebody else holds the same string.
-    lua_pushlightuserdata(lua, (void *)&chunkNamesKey);
     lua_newtable(lua);
     lua_pushliteral(lua, "@user_script");
     lua_rawseti(lua, -2, 1);
     lua_pushliteral(lua, "@user_function");
     lua_rawseti(lua, -2, 2);
-    lua_settable(lua, LUA_REGISTRYINDEX);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, chunkNamesKey);
 
-    lua_pushlightuserdata(lua, (void *)&compiledKey);
     lua_newtable(lua);
-    lua_settable(lua, LUA_REGISTRYINDEX);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, compiledKey);
+    // This makes Lua's buffer for `..`, which the first script would otherwise be charged for.
+    lua_pushliteral(lua, "a");
+    lua_pushliteral(lua, "b");
+    lua_concat(lua, 2);
+    lua_pop(lua, 1);
+    lua_pushcfunction(lua, performRun);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, performKey);
+    lua_pushcfunction(lua, describeError);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, describeErrorKey);
     return 0;
 }
 
@@ -125,23 +125,21 @@ static int isOfLibrary(const Run *run) { return run->kind == library || run->kin
 
 /// Pushes the compiled script, or writes why it can't be compiled and returns false.
 static int pushCompiled(lua_State *lua, const Run *run) {
-    lua_pushlightuserdata(lua, (void *)&compiledKey);
-    lua_gettable(lua, LUA_REGISTRYINDEX);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, compiledKey);
     int compiled = lua_gettop(lua);
     lua_getfield(lua, compiled, run->name);
     if (lua_isfunction(lua, -1)) return 1;
     lua_pop(lua, 1);
     if (run->source.count > 0 && run->source.start[0] == LUA_SIGNATURE[0]) {
         lua_pushliteral(lua, "compiled code can't be loaded");
-    } else if (luaL_loadbuffer(lua, run->source.start, run->source.count, isOfLibrary(run) ? "@user_function" : "@user_script") == 0) {
+    } else if (compile(lua, run->source, isOfLibrary(run) ? "@user_function" : "@user_script", 0) == 0) {
         lua_pushinteger(lua, (lua_Integer)lua_objlen(lua, compiled) + 1);
         if (lua_tointeger(lua, -1) > compiledMax) {
             // Nothing tells which of them will be needed.
             lua_newtable(lua);
             lua_replace(lua, compiled);
-            lua_pushlightuserdata(lua, (void *)&compiledKey);
             lua_pushvalue(lua, compiled);
-            lua_settable(lua, LUA_REGISTRYINDEX);
+            lua_rawseti(lua, LUA_REGISTRYINDEX, compiledKey);
             lua_pop(lua, 1);
             lua_pushinteger(lua, 1);
         }
@@ -160,39 +158,32 @@ static int pushCompiled(lua_State *lua, const Run *run) {
 static void pushStrings(lua_State *lua, const ScriptBytes *strings, size_t count) {
     lua_createtable(lua, (int)count, 0);
     for (size_t index = 0; index < count; index++) {
+        charge(lua, 2 + strings[index].count / bytesPerStep);
         lua_pushlstring(lua, strings[index].start, strings[index].count);
         lua_rawseti(lua, -2, (int)index + 1);
     }
 }
 
-/// Each run has global variables of its own, so that nothing of one script is left for the next.
+/// All runs share their environment, which they can't change. Only KEYS and ARGV are new.
 static void pushEnvironment(lua_State *lua, const Run *run) {
-    // The environment itself is empty, so that every assignment to a global variable is refused. What it shows stands in a table behind it.
-    lua_newtable(lua);
-    lua_newtable(lua);
-    lua_pushvalue(lua, -2);
-    lua_setfield(lua, -2, "_G");
     if (run->kind == script) {
+        lua_rawgeti(lua, LUA_REGISTRYINDEX, scriptGlobalsKey);
         pushStrings(lua, run->keys, run->keyCount);
         lua_setfield(lua, -2, "KEYS");
         pushStrings(lua, run->arguments, run->argumentCount);
         lua_setfield(lua, -2, "ARGV");
+        lua_pop(lua, 1);
     }
-    lua_newtable(lua);
-    lua_pushcfunction(lua, lookUpGlobal);
-    lua_setfield(lua, -2, "__index");
-    lua_setmetatable(lua, -2);
-    lua_newtable(lua);
-    lua_insert(lua, -2);
-    lua_setfield(lua, -2, "__index");
-    protect(lua);
-    lua_setmetatable(lua, -2);
-    useEnvironment(lua);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, run->kind == script ? scriptEnvironmentKey : libraryEnvironmentKey);
+    lua_pushvalue(lua, -1);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, environmentKey);
 }
 
 /// Makes the text of an error, with the script's name and line.
 static int describeError(lua_State *lua) {
-    if (machineOf(lua)->isStopped) return 1;
+    ScriptMachine *machine = machineOf(lua);
+    enterThread(machine, lua);
+    if (machine->isStopped) return 1;
     if (lua_istable(lua, 1)) {
         lua_getfield(lua, 1, "err");
         if (!lua_isstring(lua, -1)) {
@@ -204,7 +195,7 @@ static int describeError(lua_State *lua) {
         lua_pushfstring(lua, "ERR %s", text ? text : "nil");
     }
     lua_pushliteral(lua, " script: ");
-    lua_pushvalue(lua, lua_upvalueindex(1));
+    lua_pushstring(lua, machine->runName);
     lua_Debug place;
     for (int level = 1; lua_getstack(lua, level, &place); level++) {
         lua_getinfo(lua, "Sl", &place);
@@ -221,6 +212,7 @@ static int describeError(lua_State *lua) {
 static int loadLibrary(lua_State *lua, ScriptMachine *machine) {
     beginLoading(lua);
     int status = lua_pcall(lua, 0, 0, 0);
+    enterThread(machine, lua);
     endLoading(lua);
     if (status == 0 || machine->isStopped) return !machine->isStopped;
     int isCommandError = lua_istable(lua, -1);
@@ -234,8 +226,10 @@ static int loadLibrary(lua_State *lua, ScriptMachine *machine) {
 static int performRun(lua_State *lua) {
     const Run *run = lua_touserdata(lua, 1);
     ScriptMachine *machine = machineOf(lua);
-    luaL_checkstack(lua, 20, NULL);
     if (!pushCompiled(lua, run) || run->kind == compilation) return 0;
+    machine->countsAllocations = 1;
+    // The source may hold long strings.
+    noteBlock(machine, run->source.count);
     pushEnvironment(lua, run);
     lua_setfenv(lua, -2);
     int argumentCount = 0;
@@ -253,11 +247,11 @@ static int performRun(lua_State *lua) {
         pushStrings(lua, run->arguments, run->argumentCount);
         argumentCount = 2;
     }
-    lua_pushstring(lua, run->kind == functionCall ? run->function : run->name);
-    lua_pushcclosure(lua, describeError, 1);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, describeErrorKey);
     int handler = lua_gettop(lua) - argumentCount - 1;
     lua_insert(lua, handler);
     int status = lua_pcall(lua, argumentCount, 1, handler);
+    enterThread(machine, lua);
     if (machine->isStopped) return 0;
     if (status == LUA_ERRMEM) return luaL_error(lua, "not enough memory");
     if (status == 0) {
@@ -270,17 +264,41 @@ static int performRun(lua_State *lua) {
     return 0;
 }
 
+/// Lua collects only when its memory has doubled, and not when the allocator refuses. So a large run's garbage must go now. Its long
+/// strings must too: a later run would get them without an allocation, and `countAllocation` would miss them.
+static int collectAfterRun(lua_State *lua) {
+    ScriptMachine *machine = machineOf(lua);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, scriptGlobalsKey);
+    lua_pushboolean(lua, 0);
+    lua_setfield(lua, -2, "KEYS");
+    lua_pushboolean(lua, 0);
+    lua_setfield(lua, -2, "ARGV");
+    lua_pushboolean(lua, 0);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, functionsKey);
+    // This also restarts a collector that the script has stopped.
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+    machine->hasTouchedCollector = 0;
+    machine->memoryAfterCollection = machine->memory;
+    return 0;
+}
+
 static ScriptEnd perform(ScriptMachine *machine, Run *run, int respVersion) {
-    machine->isStopped = 0;
+    lua_State *lua = machine->lua;
     machine->written = 0;
     machine->clientVersion = respVersion;
     machine->scriptVersion = 2;
-    lua_sethook(machine->lua, checkTime, LUA_MASKCOUNT, stepsBetweenChecks);
-    int status = lua_cpcall(machine->lua, performRun, run);
-    lua_sethook(machine->lua, NULL, 0, 0);
-    lua_settop(machine->lua, 0);
-    // A script may have stopped it.
-    lua_gc(machine->lua, LUA_GCRESTART, 0);
+    machine->runName = run->kind == functionCall ? run->function : run->name;
+    beginCounting(machine);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, performKey);
+    lua_pushlightuserdata(lua, run);
+    int status = lua_pcall(lua, 1, 0, 0);
+    machine->countsAllocations = 0;
+    lua_settop(lua, 0);
+    int hasGrown = machine->memory > 2 * machine->memoryAfterCollection + machine->memoryMax / 64;
+    if (hasGrown || machine->hasLargeBlock || machine->hasTouchedCollector) {
+        if (lua_cpcall(lua, collectAfterRun, NULL) != 0) status = LUA_ERRMEM;
+        lua_settop(lua, 0);
+    }
     if (machine->isStopped) return ScriptStopped;
     return status == 0 ? ScriptFinished : ScriptOutOfMemory;
 }

@@ -61,6 +61,7 @@ static size_t countItems(lua_State *lua, int index, int *isArray) {
     size_t count = 0, largest = 0;
     *isArray = 1;
     for (lua_pushnil(lua); lua_next(lua, index); lua_pop(lua, 1)) {
+        charge(lua, 2);
         count++;
         lua_Number key = lua_type(lua, -2) == LUA_TNUMBER ? lua_tonumber(lua, -2) : 0;
         if (key < 1 || key != floor(key) || key > INT32_MAX) *isArray = 0;
@@ -74,6 +75,7 @@ static size_t countItems(lua_State *lua, int index, int *isArray) {
 static void pushPacked(lua_State *lua, int index, int depth) {
     // A buffer alone may take half of LUA_MINSTACK.
     luaL_checkstack(lua, LUA_MINSTACK, "in function pack");
+    charge(lua, 10);
     luaL_Buffer buffer;
     int type = lua_type(lua, index);
     if (type == LUA_TTABLE && depth < depthMax) {
@@ -106,6 +108,7 @@ static void pushPacked(lua_State *lua, int index, int depth) {
         luaL_buffinit(lua, &buffer);
         for (int part = 1; part <= partCount; part++) {
             lua_rawgeti(lua, parts, part);
+            charge(lua, 2 + lua_objlen(lua, -1) / bytesPerStep);
             luaL_addvalue(&buffer);
         }
         luaL_pushresult(&buffer);
@@ -114,6 +117,7 @@ static void pushPacked(lua_State *lua, int index, int depth) {
     }
     size_t count = 0;
     const char *text = type == LUA_TSTRING ? lua_tolstring(lua, index, &count) : NULL;
+    charge(lua, count);
     luaL_buffinit(lua, &buffer);
     switch (type) {
     case LUA_TSTRING:
@@ -144,6 +148,7 @@ typedef struct {
 
 static const unsigned char *take(lua_State *lua, Input *input, size_t count) {
     if (input->left < count) luaL_error(lua, "Missing bytes in input.");
+    charge(lua, 3 + count / bytesPerStep);
     const unsigned char *bytes = input->next;
     input->next += count;
     input->left -= count;

@@ -1,4 +1,5 @@
 #include "machine.h"
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,22 +12,48 @@ static int fail(lua_State *lua, const char *text) {
     return lua_error(lua);
 }
 
-/// The arguments as bytes, in memory that Lua frees.
-static ScriptBytes *takeArguments(lua_State *lua, int count) {
-    ScriptBytes *arguments = lua_newuserdata(lua, sizeof *arguments * (size_t)count);
-    for (int index = 0; index < count; index++) {
-        int place = index + 1;
-        if (lua_type(lua, place) == LUA_TNUMBER) {
-            // Lua itself would write fewer digits.
-            char digits[64];
-            int length = snprintf(digits, sizeof digits, "%.17g", lua_tonumber(lua, place));
-            lua_pushlstring(lua, digits, (size_t)length);
-            lua_replace(lua, place);
-        } else if (lua_type(lua, place) != LUA_TSTRING) {
-            return NULL;
-        }
-        arguments[index].start = lua_tolstring(lua, place, &arguments[index].count);
+/// Most commands have so few arguments that they need no allocation.
+enum { inlineArgumentsMax = 12 };
+
+typedef struct {
+    ScriptBytes bytes[inlineArgumentsMax];
+    char digits[inlineArgumentsMax][32];
+} InlineArguments;
+
+/// Lua itself would write fewer digits.
+static ScriptBytes formatNumber(lua_State *lua, char digits[32], double number) {
+    if (fabs(number) < 1e15 && number == (double)(long long)number && (number != 0 || !signbit(number))) {
+        const char *start = formatInteger(digits + 32, (long long)number);
+        return (ScriptBytes){start, (size_t)(digits + 32 - start)};
     }
+    charge(lua, numberTextSteps);
+    return (ScriptBytes){digits, (size_t)snprintf(digits, 32, "%.17g", number)};
+}
+
+/// The arguments as bytes, in `room` or in memory that Lua frees. Null if one is neither a string nor a number.
+static ScriptBytes *takeArguments(lua_State *lua, int count, InlineArguments *room) {
+    ScriptBytes *arguments = count <= inlineArgumentsMax ? room->bytes : lua_newuserdata(lua, sizeof *arguments * (size_t)count);
+    size_t steps = 10;
+    for (int index = 0; index < count; index++) {
+        int place = index + 1, type = lua_type(lua, place);
+        if (type == LUA_TSTRING) {
+            arguments[index].start = lua_tolstring(lua, place, &arguments[index].count);
+        } else if (type != LUA_TNUMBER) {
+            return NULL;
+        } else if (index < inlineArgumentsMax) {
+            arguments[index] = formatNumber(lua, room->digits[index], lua_tonumber(lua, place));
+        } else {
+            char digits[32];
+            ScriptBytes text = formatNumber(lua, digits, lua_tonumber(lua, place));
+            lua_pushlstring(lua, text.start, text.count);
+            arguments[index] = (ScriptBytes){lua_tostring(lua, -1), text.count};
+            lua_replace(lua, place);
+        }
+        steps += 2 + arguments[index].count / bytesPerStep;
+    }
+    // Longer arguments are refused, and never copied.
+    size_t stepsMax = machineOf(lua)->memoryMax / bytesPerStep;
+    charge(lua, steps < stepsMax ? steps : stepsMax);
     return arguments;
 }
 
@@ -41,7 +68,8 @@ static int call(lua_State *lua, int raisesErrors) {
     ScriptMachine *machine = machineOf(lua);
     int count = lua_gettop(lua);
     const char *failure = count == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
-    ScriptBytes *arguments = failure ? NULL : takeArguments(lua, count);
+    InlineArguments room;
+    ScriptBytes *arguments = failure ? NULL : takeArguments(lua, count, &room);
     if (!failure && !arguments) failure = "ERR Lua redis lib command arguments must be strings or integers";
     if (!failure && !fitInMemory(machine, arguments, count)) failure = "ERR the command's arguments are longer than a script's memory";
     if (failure && raisesErrors) return fail(lua, failure);
@@ -76,6 +104,7 @@ static int redisLog(lua_State *lua) {
         size_t length;
         const char *part = lua_tolstring(lua, index, &length);
         if (!part) continue;
+        charge(lua, numberTextSteps + length);
         if (index > 2) luaL_addchar(&text, ' ');
         luaL_addlstring(&text, part, length);
     }
@@ -92,6 +121,7 @@ static int redisHash(lua_State *lua) {
     ScriptBytes text;
     text.start = lua_tolstring(lua, 1, &text.count);
     if (!text.start) text = (ScriptBytes){"", 0};
+    charge(lua, 50 + text.count);
     char digits[40];
     machine->host.hash(machine->host.owner, text, digits);
     lua_pushlstring(lua, digits, sizeof digits);
@@ -110,6 +140,7 @@ static int reply(lua_State *lua, const char *field) {
 static int redisErrorReply(lua_State *lua) {
     size_t count;
     const char *text = lua_type(lua, 1) == LUA_TSTRING ? lua_tolstring(lua, 1, &count) : NULL;
+    if (text) charge(lua, count / bytesPerStep);
     if (text && !memchr(text, ' ', count)) {
         lua_pushfstring(lua, "ERR %s", text[0] == '-' ? text + 1 : text);
         lua_replace(lua, 1);
@@ -143,8 +174,10 @@ static int redisMay(lua_State *lua) {
     ScriptMachine *machine = machineOf(lua);
     int count = lua_gettop(lua);
     if (count == 0) return fail(lua, "ERR Please specify at least one argument for this redis lib call");
-    ScriptBytes *arguments = takeArguments(lua, count);
+    InlineArguments room;
+    ScriptBytes *arguments = takeArguments(lua, count, &room);
     if (!arguments) return fail(lua, "ERR Lua redis lib command arguments must be strings or integers");
+    if (!fitInMemory(machine, arguments, count)) return fail(lua, "ERR the command's arguments are longer than a script's memory");
     int answer = machine->host.mayCall(machine->host.owner, arguments, (size_t)count);
     if (answer == -1) return fail(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
     if (answer == -2) return fail(lua, "ERR Wrong number of args for redis.acl_check_cmd()");

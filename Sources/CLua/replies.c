@@ -23,10 +23,11 @@ static ScriptBytes readLine(Reader *reader) {
 }
 
 static long long readNumber(Reader *reader) {
-    char digits[32] = {0};
     ScriptBytes line = readLine(reader);
-    memcpy(digits, line.start, line.count < sizeof digits ? line.count : sizeof digits - 1);
-    return strtoll(digits, NULL, 10);
+    int isNegative = line.count > 0 && line.start[0] == '-';
+    unsigned long long number = 0;
+    for (size_t index = (size_t)isNegative; index < line.count; index++) number = 10 * number + (unsigned)(line.start[index] - '0');
+    return (long long)(isNegative ? 0 - number : number);
 }
 
 static void setText(lua_State *lua, const char *field, ScriptBytes text) {
@@ -64,6 +65,7 @@ static void pushFields(lua_State *lua, Reader *reader, const char *field, int ha
 
 static void pushNext(lua_State *lua, Reader *reader) {
     luaL_checkstack(lua, 6, "a reply is nested too deeply");
+    charge(lua, 5);
     char type = reader->next < reader->end ? *reader->next++ : '_';
     switch (type) {
     case '+':
@@ -111,32 +113,64 @@ static void pushNext(lua_State *lua, Reader *reader) {
 }
 
 void pushReply(lua_State *lua, ScriptBytes reply) {
+    charge(lua, reply.count / bytesPerStep);
     Reader reader = {reply.start, reply.start + reply.count};
     pushNext(lua, &reader);
 }
 
 // MARK: A script's value as a reply
 
+/// The steps may stop the script. The next value notices that.
 static void writeBytes(ScriptMachine *machine, const char *bytes, size_t count) {
+    if (addSteps(machine, 2 + count / bytesPerStep)) return;
     machine->written += count;
     machine->host.write(machine->host.owner, bytes, count);
 }
 
+char *formatInteger(char *end, long long number) {
+    unsigned long long rest = number < 0 ? 0 - (unsigned long long)number : (unsigned long long)number;
+    do *--end = (char)('0' + rest % 10); while (rest /= 10);
+    if (number < 0) *--end = '-';
+    return end;
+}
+
+enum { headerMax = 24 };
+
+/// The header ends before `end`. Returns its start.
+static char *formatHeader(char *end, char type, long long number) {
+    memcpy(end - 2, "\r\n", 2);
+    char *start = formatInteger(end - 2, number) - 1;
+    *start = type;
+    return start;
+}
+
 void writeHeader(ScriptMachine *machine, char type, long long number) {
-    char line[32];
-    writeBytes(machine, line, (size_t)snprintf(line, sizeof line, "%c%lld\r\n", type, number));
+    char line[headerMax];
+    const char *start = formatHeader(line + headerMax, type, number);
+    writeBytes(machine, start, (size_t)(line + headerMax - start));
 }
 
 void writeBulk(ScriptMachine *machine, const char *text, size_t count) {
-    writeHeader(machine, '$', (long long)count);
-    writeBytes(machine, text, count);
-    writeBytes(machine, "\r\n", 2);
+    enum { shortMax = 128 };
+    if (count > shortMax) {
+        writeHeader(machine, '$', (long long)count);
+        writeBytes(machine, text, count);
+        return writeBytes(machine, "\r\n", 2);
+    }
+    // One call of the host costs less than three.
+    char whole[headerMax + shortMax + 2];
+    char *body = whole + headerMax;
+    const char *start = formatHeader(body, '$', (long long)count);
+    memcpy(body, text, count);
+    memcpy(body + count, "\r\n", 2);
+    writeBytes(machine, start, (size_t)(body - start) + count + 2);
 }
 
 /// A line break in the text would end the reply early.
 static void writeLine(ScriptMachine *machine, char type, const char *text, size_t count) {
     writeBytes(machine, &type, 1);
-    for (size_t start = 0; start < count;) {
+    addSteps(machine, count);
+    for (size_t start = 0; start < count && !machine->isStopped;) {
         size_t end = start;
         while (end < count && text[end] != '\r' && text[end] != '\n') end++;
         writeBytes(machine, text + start, end - start);
@@ -171,7 +205,7 @@ static int pushField(lua_State *lua, const char *name, int type) {
 /// The table on top of the stack as a map or as a set of its keys.
 static void writeFields(lua_State *lua, ScriptMachine *machine, int depth, int hasValues) {
     long long count = 0;
-    for (lua_pushnil(lua); lua_next(lua, -2); lua_pop(lua, 1)) count++;
+    for (lua_pushnil(lua); lua_next(lua, -2); lua_pop(lua, 1), count++) charge(lua, 2);
     if (isNewer(machine)) writeHeader(machine, hasValues ? '%' : '~', count);
     else writeHeader(machine, '*', hasValues ? 2 * count : count);
     for (lua_pushnil(lua); lua_next(lua, -2);) {
@@ -184,6 +218,7 @@ static void writeFields(lua_State *lua, ScriptMachine *machine, int depth, int h
 
 static void writeDouble(ScriptMachine *machine, double number) {
     char text[64];
+    addSteps(machine, numberTextSteps);
     int count = snprintf(text, sizeof text, "%.17g", number);
     if (isNewer(machine)) writeLine(machine, ',', text, (size_t)count); else writeBulk(machine, text, (size_t)count);
 }
@@ -227,6 +262,7 @@ static void writeTable(lua_State *lua, ScriptMachine *machine, int depth) {
         // An array ends before its first nil.
         int length = 0;
         for (;; length++) {
+            charge(lua, 1);
             lua_rawgeti(lua, -1, length + 1);
             int isEnd = lua_isnil(lua, -1);
             lua_pop(lua, 1);
@@ -244,6 +280,7 @@ static void writeTable(lua_State *lua, ScriptMachine *machine, int depth) {
 
 /// Takes the value off the stack.
 static void writeValue(lua_State *lua, ScriptMachine *machine, int depth) {
+    charge(lua, lua_istable(lua, -1) ? 20 : 1);
     // A table may contain the same table twice, or itself. The reply of a small value can then be longer than any memory.
     if (machine->written > machine->memoryMax / 4) luaL_error(lua, "not enough memory");
     if (depth > depthMax || !lua_checkstack(lua, 8)) {

@@ -2,25 +2,15 @@
 #include <math.h>
 #include <string.h>
 
-/// Keys in Lua's registry.
-static const char environmentKey, readOnlyKey;
-
 // MARK: Tables that scripts can't change
 
 static int refuseChange(lua_State *lua) { return luaL_error(lua, "Attempt to modify a readonly table"); }
 
-/// For functions that would change a table. Their errors name no line.
-static int refuseCall(lua_State *lua) {
-    lua_pushliteral(lua, "Attempt to modify a readonly table");
-    return lua_error(lua);
-}
-
 /// The metatable on top of the stack makes its tables read-only. It shows scripts an empty table, which is read-only too.
-void protect(lua_State *lua) {
+static void protect(lua_State *lua) {
     lua_pushcfunction(lua, refuseChange);
     lua_setfield(lua, -2, "__newindex");
-    lua_pushlightuserdata(lua, (void *)&readOnlyKey);
-    lua_gettable(lua, LUA_REGISTRYINDEX);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, readOnlyKey);
     lua_setfield(lua, -2, "__metatable");
 }
 
@@ -33,10 +23,17 @@ static int isProtected(lua_State *lua, int index) {
     return isProtected;
 }
 
+/// For functions that would change a table. Their errors name no line.
+void refuseIfProtected(lua_State *lua, int index) {
+    if (!isProtected(lua, index)) return;
+    lua_pushliteral(lua, "Attempt to modify a readonly table");
+    lua_error(lua);
+}
+
 static int setMetatable(lua_State *lua) {
     luaL_checktype(lua, 1, LUA_TTABLE);
     luaL_argcheck(lua, lua_isnoneornil(lua, 2) || lua_istable(lua, 2), 2, "nil or table expected");
-    if (isProtected(lua, 1)) return refuseCall(lua);
+    refuseIfProtected(lua, 1);
     if (luaL_getmetafield(lua, 1, "__metatable")) return luaL_error(lua, "cannot change a protected metatable");
     lua_settop(lua, 2);
     lua_setmetatable(lua, 1);
@@ -47,37 +44,46 @@ static int rawSet(lua_State *lua) {
     luaL_checktype(lua, 1, LUA_TTABLE);
     luaL_checkany(lua, 2);
     luaL_checkany(lua, 3);
-    if (isProtected(lua, 1)) return refuseCall(lua);
+    refuseIfProtected(lua, 1);
     lua_settop(lua, 3);
     lua_rawset(lua, 1);
     return 1;
 }
 
-/// The value of a global variable that the script uses for the first time. A library is shown as a read-only table of its own. The table at 1
-/// keeps the value.
-int lookUpGlobal(lua_State *lua) {
-    lua_pushvalue(lua, 2);
-    lua_rawget(lua, LUA_GLOBALSINDEX);
-    if (lua_isnil(lua, -1)) {
-        const char *name = lua_type(lua, 2) == LUA_TSTRING ? lua_tostring(lua, 2) : "?";
-        return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'", name);
-    }
-    if (!lua_istable(lua, -1)) {
-        lua_pushvalue(lua, 2);
-        lua_pushvalue(lua, -2);
-        lua_rawset(lua, 1);
-        return 1;
-    }
+/// Replaces the table on top of the stack by a read-only view of it. The view itself is empty, so that every assignment is refused.
+static void makeView(lua_State *lua) {
     lua_newtable(lua);
     lua_newtable(lua);
     lua_pushvalue(lua, -3);
     lua_setfield(lua, -2, "__index");
     protect(lua);
     lua_setmetatable(lua, -2);
-    lua_pushvalue(lua, 2);
-    lua_pushvalue(lua, -2);
-    lua_rawset(lua, 1);
-    return 1;
+    lua_replace(lua, -2);
+}
+
+static int refuseGlobal(lua_State *lua) {
+    const char *name = lua_type(lua, 2) == LUA_TSTRING ? lua_tostring(lua, 2) : "?";
+    return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'", name);
+}
+
+/// Pushes a copy of the global variables with views of the libraries. A view of that copy goes into the registry as an environment.
+static void pushGlobals(lua_State *lua, int key) {
+    lua_newtable(lua);
+    for (lua_pushnil(lua); lua_next(lua, LUA_GLOBALSINDEX);) {
+        if (lua_istable(lua, -1)) makeView(lua);
+        lua_pushvalue(lua, -2);
+        lua_insert(lua, -2);
+        lua_rawset(lua, -4);
+    }
+    lua_newtable(lua);
+    lua_pushcfunction(lua, refuseGlobal);
+    lua_setfield(lua, -2, "__index");
+    lua_setmetatable(lua, -2);
+    lua_pushvalue(lua, -1);
+    makeView(lua);
+    lua_pushvalue(lua, -1);
+    lua_setfield(lua, -3, "_G");
+    lua_rawseti(lua, LUA_REGISTRYINDEX, key);
 }
 
 // MARK: Functions of Lua that differ for scripts
@@ -116,13 +122,32 @@ void simplifyError(lua_State *lua, int index) {
     }
 }
 
-static int protectedCall(lua_State *lua) {
-    luaL_checkany(lua, 1);
-    int status = lua_pcall(lua, lua_gettop(lua) - 1, LUA_MULTRET, 0);
-    lua_pushboolean(lua, status == 0);
-    lua_insert(lua, 1);
-    if (status != 0) simplifyError(lua, 2);
-    return lua_gettop(lua);
+typedef struct {
+    ScriptBytes rest;
+    int isCharged;
+    int hasBegun;
+} Source;
+
+/// The parser takes quadratic time for some sources. It gets small pieces, and an early end once the script is stopped.
+static const char *readPiece(lua_State *lua, void *owner, size_t *count) {
+    enum { pieceMax = 512, stepsPerByte = 3 };
+    Source *source = owner;
+    const char *piece = source->rest.start;
+    *count = source->rest.count < pieceMax ? source->rest.count : pieceMax;
+    if (*count == 0) return NULL;
+    ScriptMachine *machine = machineOf(lua);
+    if (source->isCharged ? addSteps(machine, stepsPerByte * *count) : source->hasBegun && askHost(machine, 0)) return NULL;
+    source->hasBegun = 1;
+    source->rest = (ScriptBytes){piece + *count, source->rest.count - *count};
+    return piece;
+}
+
+int compile(lua_State *lua, ScriptBytes text, const char *name, int isCharged) {
+    Source source = {text, isCharged, 0};
+    int status = lua_load(lua, readPiece, &source, name);
+    // The beginning of a source may be a valid script, which must neither run nor be kept.
+    charge(lua, 0);
+    return status;
 }
 
 /// Text only: Lua does not check compiled code, which could do anything to the process.
@@ -133,16 +158,16 @@ static int loadText(lua_State *lua, const char *text, size_t count, const char *
         return 2;
     }
     // As in `openAll`.
+    charge(lua, 100 + strlen(name) / bytesPerStep);
     lua_pushstring(lua, name);
-    int status = luaL_loadbuffer(lua, text, count, name);
+    int status = compile(lua, (ScriptBytes){text, count}, name, 1);
     lua_remove(lua, -2);
     if (status != 0) {
         lua_pushnil(lua);
         lua_insert(lua, -2);
         return 2;
     }
-    lua_pushlightuserdata(lua, (void *)&environmentKey);
-    lua_gettable(lua, LUA_REGISTRYINDEX);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, environmentKey);
     lua_setfenv(lua, -2);
     return 1;
 }
@@ -164,6 +189,7 @@ static int loadPieces(lua_State *lua) {
         lua_call(lua, 0, 1);
         if (lua_isnil(lua, -1) || (lua_isstring(lua, -1) && lua_objlen(lua, -1) == 0)) break;
         if (!lua_isstring(lua, -1)) return luaL_error(lua, "reader function must return a string");
+        charge(lua, numberTextSteps + (lua_objlen(lua, -2) + lua_objlen(lua, -1)) / bytesPerStep);
         lua_concat(lua, 2);
     }
     lua_pop(lua, 1);
@@ -182,6 +208,7 @@ static int unpackTable(lua_State *lua) {
     if (!(count >= 1 && count < 1e6 && fabs(first) < 1e9) || !lua_checkstack(lua, (int)count)) {
         return luaL_error(lua, "too many results to unpack");
     }
+    charge(lua, (size_t)count);
     for (int index = 0; index < (int)count; index++) lua_rawgeti(lua, 1, (int)first + index);
     return (int)count;
 }
@@ -219,13 +246,11 @@ void openSandbox(lua_State *lua) {
     checkPatterns(lua);
     lua_register(lua, "setmetatable", setMetatable);
     lua_register(lua, "rawset", rawSet);
-    lua_register(lua, "pcall", protectedCall);
     lua_register(lua, "loadstring", loadString);
     lua_register(lua, "load", loadPieces);
     lua_register(lua, "unpack", unpackTable);
     lua_register(lua, "pairs", pairsOf);
 
-    lua_pushlightuserdata(lua, (void *)&readOnlyKey);
     lua_newtable(lua);
     lua_newtable(lua);
     lua_pushcfunction(lua, refuseChange);
@@ -233,15 +258,14 @@ void openSandbox(lua_State *lua) {
     lua_pushboolean(lua, 0);
     lua_setfield(lua, -2, "__metatable");
     lua_setmetatable(lua, -2);
-    lua_settable(lua, LUA_REGISTRYINDEX);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, readOnlyKey);
     lua_pushliteral(lua, "");
     lua_getmetatable(lua, -1);
     protect(lua);
     lua_pop(lua, 2);
-}
 
-void useEnvironment(lua_State *lua) {
-    lua_pushlightuserdata(lua, (void *)&environmentKey);
-    lua_pushvalue(lua, -2);
-    lua_settable(lua, LUA_REGISTRYINDEX);
+    pushGlobals(lua, libraryEnvironmentKey);
+    lua_pop(lua, 1);
+    pushGlobals(lua, scriptEnvironmentKey);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, scriptGlobalsKey);
 }

@@ -27,6 +27,7 @@ static size_t readSize(lua_State *lua, Format *format, size_t otherwise) {
     if (!isdigit((unsigned char)*format->next)) return otherwise;
     size_t size = 0;
     while (isdigit((unsigned char)*format->next)) {
+        charge(lua, 1);
         size = size * 10 + (size_t)(*format->next++ - '0');
         if (size > INT32_MAX) luaL_error(lua, "integral size overflow");
     }
@@ -38,6 +39,7 @@ static int nextItem(lua_State *lua, Format *format, size_t position, Item *item)
     for (;;) {
         char type = *format->next;
         if (type == '\0') return 0;
+        charge(lua, 2);
         format->next++;
         switch (type) {
         case ' ': continue;
@@ -91,6 +93,11 @@ static uint64_t integerOf(lua_Number number) {
     return number >= -9223372036854775808.0 ? (uint64_t)(int64_t)number : (uint64_t)INT64_MIN;
 }
 
+static lua_Number numberAt(lua_State *lua, int argument) {
+    chargeConversion(lua, argument);
+    return luaL_checknumber(lua, argument);
+}
+
 static int pack(lua_State *lua) {
     Format format = {luaL_checkstring(lua, 1), 1, 1};
     Item item;
@@ -106,14 +113,14 @@ static int pack(lua_State *lua) {
         switch (item.type) {
         case 'x': luaL_addchar(&buffer, '\0'); break;
         case 'f': {
-            float number = (float)luaL_checknumber(lua, argument++);
+            float number = (float)numberAt(lua, argument++);
             uint32_t bits;
             memcpy(&bits, &number, sizeof bits);
             addInteger(&buffer, bits, sizeof bits, format.isLittle);
             break;
         }
         case 'd': {
-            double number = luaL_checknumber(lua, argument++);
+            double number = numberAt(lua, argument++);
             uint64_t bits;
             memcpy(&bits, &number, sizeof bits);
             addInteger(&buffer, bits, sizeof bits, format.isLittle);
@@ -126,6 +133,7 @@ static int pack(lua_State *lua) {
             size_t size = item.size == 0 ? count : item.size;
             luaL_argcheck(lua, count >= size, argument, "string too short");
             argument++;
+            charge(lua, size);
             luaL_addlstring(&buffer, text, size);
             if (item.size == 0) position += size;
             if (item.type == 's') {
@@ -134,7 +142,7 @@ static int pack(lua_State *lua) {
             }
             break;
         }
-        default: addInteger(&buffer, integerOf(luaL_checknumber(lua, argument++)), item.size, format.isLittle);
+        default: addInteger(&buffer, integerOf(numberAt(lua, argument++)), item.size, format.isLittle);
         }
     }
     luaL_pushresult(&buffer);
@@ -162,6 +170,7 @@ static int unpack(lua_State *lua) {
     while (nextItem(lua, &format, position, &item)) {
         luaL_checkstack(lua, 3, "too many results");
         if (item.type == 'c' && item.size == 0) {
+            chargeConversion(lua, -1);
             if (values == 0 || !lua_isnumber(lua, -1)) return luaL_error(lua, "format `c0' needs a previous size");
             lua_Number wanted = lua_tonumber(lua, -1);
             luaL_argcheck(lua, wanted >= 0 && wanted <= (lua_Number)count, 2, "data string too short");
@@ -198,6 +207,7 @@ static int unpack(lua_State *lua) {
         }
         default: pushInteger(lua, readInteger(bytes, item.size, format.isLittle), &item);
         }
+        charge(lua, item.size / bytesPerStep);
         position += item.size;
         values++;
     }

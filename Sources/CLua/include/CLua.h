@@ -23,8 +23,10 @@ typedef struct {
     void (*log)(void *owner, int level, ScriptBytes text);
     /// Writes 40 hexadecimal digits.
     void (*hash)(void *owner, ScriptBytes text, char *digits);
-    /// Not 0 once the script has to end. Called every few thousand steps.
-    int (*shouldStop)(void *owner);
+    /// Tells the host of work done or about to be done; not 0 once the script has to end. A step is about one instruction of Lua.
+    /// Called once about 1,000 steps have gathered, and sooner for a script with long strings or large tables. A run's last steps are not
+    /// told. While a long source is compiled, it is called with 0 steps.
+    int (*charge)(void *owner, size_t steps);
     /// Takes a part of the script's reply, in RESP.
     void (*write)(void *owner, const char *bytes, size_t count);
 } ScriptHost;
@@ -32,7 +34,7 @@ typedef struct {
 typedef enum {
     /// The reply has been written. It may be an error.
     ScriptFinished = 0,
-    /// `shouldStop` has ended the script.
+    /// `charge` has ended the script.
     ScriptStopped = 1,
     /// The script needs more memory than it may have.
     ScriptOutOfMemory = 2,
