@@ -68,6 +68,7 @@ static int openAll(lua_State *lua) {
     }
     chargeLibrary(lua);
     openControl(lua);
+    openPatterns(lua);
     openSandbox(lua);
     // Lua's parser lets its collector take the name of what it reads, unless somebody else holds the same string.
     lua_newtable(lua);

@@ -213,37 +213,7 @@ static int unpackTable(lua_State *lua) {
     return (int)count;
 }
 
-/// Lua's matcher calls itself for each quantifier of a pattern, and does not check the depth of the stack.
-enum { quantifiersMax = 5000 };
-
-/// Checks the pattern at 2, and calls the function in the first upvalue. The second says whether a true argument at 4 means plain text.
-static int matchChecked(lua_State *lua) {
-    size_t count = 0, quantifiers = 0;
-    int isPlain = lua_toboolean(lua, lua_upvalueindex(2)) && lua_toboolean(lua, 4);
-    const char *pattern = !isPlain && lua_type(lua, 2) == LUA_TSTRING ? lua_tolstring(lua, 2, &count) : NULL;
-    for (size_t index = 0; count > quantifiersMax && index < count; index++) {
-        if (pattern[index] != '\0' && strchr("?*+-", pattern[index])) quantifiers++;
-    }
-    if (quantifiers > quantifiersMax) return luaL_error(lua, "pattern too complex: more than %d quantifiers", (int)quantifiersMax);
-    return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
-}
-
-static void checkPatterns(lua_State *lua) {
-    const char *const names[] = {"find", "match", "gmatch", "gfind", "gsub"};
-    lua_getglobal(lua, LUA_STRLIBNAME);
-    for (size_t index = 0; index < sizeof names / sizeof *names; index++) {
-        lua_getfield(lua, -1, names[index]);
-        if (lua_iscfunction(lua, -1)) {
-            lua_pushboolean(lua, strcmp(names[index], "find") == 0);
-            lua_pushcclosure(lua, matchChecked, 2);
-        }
-        lua_setfield(lua, -2, names[index]);
-    }
-    lua_pop(lua, 1);
-}
-
 void openSandbox(lua_State *lua) {
-    checkPatterns(lua);
     lua_register(lua, "setmetatable", setMetatable);
     lua_register(lua, "rawset", rawSet);
     lua_register(lua, "loadstring", loadString);
