@@ -83,7 +83,9 @@ let package = Package(
             ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore, nioPosix]),
         // Lua comes from the system, and is linked into the program.
         .target(name: "CLua", linkerSettings: [.linkedLibrary(":liblua5.1.a"), .linkedLibrary("m")]),
-        library("Scripting", ["CLua", "Hashing", "RESP", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections, nioCore]),
+        library(
+            "Scripting",
+            ["CLua", "Hashing", "RESP", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections, nioCore]),
         library(
             "Gateway",
             [

@@ -116,7 +116,9 @@ extension ClientHandler {
     }
 
     /// The sequence number of a command's reply; nil where the command must wait.
-    private func begin(_ action: Action, _ kind: ClientFlow.Kind, _ form: ReplyForm, _ client: ClientState, isReadOnly: Bool = false) -> Int? {
+    private func begin(_ action: Action, _ kind: ClientFlow.Kind, _ form: ReplyForm, _ client: ClientState, isReadOnly: Bool = false)
+        -> Int?
+    {
         if kind == .mutation { order.willJoinWrites() }
         guard flow.begin(kind) else {
             next = action

@@ -73,7 +73,11 @@ final class PipelineOrder {
             sendProcedures(besides: 1)
             return send(procedure.withSourcesInRequests, at: nil, sequence)
         }
-        if handler.flow.kind == .mutation { send(procedure, at: .amongCommands, sequence) } else { procedures.append((procedure, sequence)) }
+        if handler.flow.kind == .mutation {
+            send(procedure, at: .amongCommands, sequence)
+        } else {
+            procedures.append((procedure, sequence))
+        }
     }
 
     /// Call this when no further request can be taken at the moment.
@@ -142,6 +146,10 @@ final class PipelineOrder {
 extension ServiceReply {
     /// A read changes nothing, also if its entry is in the log.
     var ofLoggedRead: ServiceReply {
-        if case .failed(.indeterminate) = self { .failed(.unavailable("no answer to this read came from its shard; try again")) } else { self }
+        if case .failed(.indeterminate) = self {
+            .failed(.unavailable("no answer to this read came from its shard; try again"))
+        } else {
+            self
+        }
     }
 }

@@ -107,7 +107,8 @@ final class Replica {
     var hasProposalRoom: Bool { proposals.count < limits.proposalsMax }
 
     /// Takes a command if this replica leads, and has taken the session's previous one. A procedure comes with its `call`.
-    func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil) {
+    func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil)
+    {
         func refuse(_ refusal: Refusal) { onAnswer(.refused(origin, session, sequence, refusal)) }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
         expiry.clientRequested(at: timing.now)
@@ -131,7 +132,8 @@ final class Replica {
     func refusal(of command: [UInt8], isProcedure: Bool = false) -> Refusal? {
         if status.refusesWrites, !isProcedure, SessionCommand.needsRoom(command) { return .diskFull }
         if isProcedure, proposals.procedureCount >= limits.proceduresMax { return .busy }
-        return proposals.byteCount + command.count <= limits.proposalBytesMax && limits.admits(proposal: command, at: status.level) ? nil : .busy
+        return proposals.byteCount + command.count <= limits.proposalBytesMax && limits.admits(proposal: command, at: status.level)
+            ? nil : .busy
     }
 
     /// Refuses a procedure that was taken. The session's later commands fail in the log, since they name it as their `previous`.

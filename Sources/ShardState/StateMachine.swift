@@ -202,7 +202,8 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     /// The changes come without their base. Otherwise the commit would copy all that the table has in memory.
-    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedRows<MemoryRows>?) {
+    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedRows<MemoryRows>?)
+    {
         var staged = StagedRows(over: rows, at: transaction.premises?.time)
         var outcomes: [Outcome] = []
         var byteCount = 0

@@ -6,10 +6,11 @@ import Sharding
 import Testing
 
 @Suite struct PipelineTests {
+    /// Below feature level 3.
     @Test func neighboursOfAKindGoTogetherAndAChangeOfKindWaits() throws {
         let client = try TestClient()
         let service = client.service
-        service.answersAtOnce = false
+        (service.answersAtOnce, service.knownLevel) = (false, 2)
         try client.send("SET a 1\r\nINCR a\r\nGET a\r\nMGET a b\r\nSET a 9\r\nPING\r\n")
         #expect(service.requests.count == 2, "both mutations, and no query before they are answered")
         service.answer()

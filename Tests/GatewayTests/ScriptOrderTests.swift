@@ -73,9 +73,10 @@ import Testing
         #expect(client.service.waitingCount == 1)
     }
 
+    /// Below feature level 3.
     @Test func aTransactionThatOnlyReadsKeepsItsOrderWithWrites() throws {
         let client = try TestClient()
-        client.service.answersAtOnce = false
+        (client.service.answersAtOnce, client.service.knownLevel) = (false, 2)
         try client.send(request("SET", "a", "1") + request("MULTI") + request("GET", "a") + request("EXEC") + request("SET", "a", "2"))
         var replies = ""
         for _ in 0..<3 {

@@ -300,9 +300,30 @@ struct ScriptShard {
         #expect(sent.isTransaction && sent.requests.count == 2 && sent.watched == [WatchedKey(key: Array("a".utf8), modifiedSlot: 0)])
     }
 
+    @Test func aTransactionCountsAScriptOnceHoweverOftenItIsCalled() throws {
+        let client = try TestClient()
+        let source = "return 1 -- " + String(repeating: "x", count: 100_000)
+        client.gateway.received(.script(Array(source.utf8)))
+        let call = request("EVALSHA", String(decoding: SHA1.hexadecimal(Array(source.utf8)), as: UTF8.self), "1", "a")
+        try client.send(request("MULTI") + (0..<500).flatMap { _ in call })
+        #expect(try client.received() == "+OK\r\n" + String(repeating: "+QUEUED\r\n", count: 500))
+        try client.send(request("EXEC"))
+        let sent = try procedure(client)
+        #expect(sent.requests.count == 500 && sent.sources.map(\.text) == [Array(source.utf8)])
+    }
+
+    @Test(arguments: ["EVAL", "EVAL_RO"]) func anOlderLeaderGetsTheSource(name: String) throws {
+        let client = try TestClient()
+        client.service.knownLevel = 2
+        try client.send(request(name, "return 1", "1", "a", "b"))
+        let words = [name, "return 1", "1", "a", "b"].map { Array($0.utf8) }
+        #expect(try procedure(client) == Procedure(requests: [words], keys: [words[3]]))
+    }
+
+    /// Below feature level 3.
     @Test func scriptsAndOtherCommandsWaitForEachOther() throws {
         let client = try TestClient()
-        client.service.answersAtOnce = false
+        (client.service.answersAtOnce, client.service.knownLevel) = (false, 2)
         try client.send(
             request("SET", "a", "1") + request("EVAL", "return 1", "0") + request("EVAL", "return 2", "0") + request("GET", "a"))
         #expect(client.service.waitingCount == 1)

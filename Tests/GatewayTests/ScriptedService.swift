@@ -28,6 +28,11 @@ final class ScriptedService: CommandService {
         return 0
     }
 
+    /// Whether reads are answered without a request.
+    var hasLease = false
+
+    func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)? { hasLease ? (outcome(of: query), 0) : nil }
+
     /// Executes one of the waiting requests and answers it.
     func answer(_ index: Int = 0) {
         let (request, completion) = waiting.remove(at: index)

@@ -123,7 +123,14 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         server = nil
     }
 
+    /// If it is set, procedures try it first.
+    var quick: (any QuickProcedurePort)?
+    /// The sources of scripts that this node has, by their hashes.
+    var scripts: [Bytes: Bytes] = [:]
+
     // MARK: Ports
+
+    func text(of source: Procedure.Source) -> Bytes? { source.text ?? scripts[source.hash] }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
         if let procedurePort { return procedurePort.run(procedure, at: time, rows: rows, completion: completion) }
@@ -149,7 +156,16 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
+    /// While this is not nil, commits wait in it.
+    var heldCommits: [LedgerWrite]?
+
+    func releaseCommits() {
+        for write in heldCommits.take() ?? [] { commit(write) }
+        run(for: .milliseconds(50))
+    }
+
     func commit(_ write: LedgerWrite) {
+        guard heldCommits?.append(write) == nil else { return }
         pending.append { [unowned self] in server.completed(.ledgerCommitted(SyncReceipt(committed: write))) }
     }
 
@@ -186,6 +202,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
             server.completed(.answers(queries.map { (try? machine.answer($0, from: rows, at: time.time)) ?? .done }))
         }
     }
+
+    func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { try? machine.answer(query, from: rows, at: time.time) }
 
     func run(_ job: any TableJob) {
         pending.append { [unowned self] in

@@ -38,6 +38,10 @@ private final class Leader: ProcedurePort {
         shard.run()
     }
 
+    let quick: (any QuickProcedurePort)? = nil
+
+    func text(of source: Procedure.Source) -> Bytes? { source.text }
+
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
         current = Run(name: String(decoding: procedure.requests[0][0], as: UTF8.self), time: time, rows: rows, completion: completion)
     }

@@ -37,6 +37,19 @@ import Testing
         #expect(try shard.value("count") == "1")
     }
 
+    @Test(arguments: [nil, Procedure.Position.first, .amongCommands])
+    func aProcedureIsReadAsItWasWritten(position: Procedure.Position?) throws {
+        let sources = [Procedure.Source(hash: bytes("hash"), text: bytes("text"))]
+        var procedure = Procedure(requests: [["EVALSHA_RO", "hash", "0"].map(bytes)], sources: sources, keys: [], position: position)
+        if position == nil { procedure = procedure.withSourcesInRequests }
+        #expect(procedure.requests[0].prefix(2) == (position == nil ? ["EVAL_RO", "text"] : ["EVALSHA_RO", "hash"]).map(bytes)[...])
+        for sent in [procedure] + (position == nil ? [] : [procedure.firstAttempt]) {
+            let command = SessionCommand(session: .none, sequence: 1, answeredBelow: 1, mutation: .procedure(sent))
+            #expect(try SessionCommand(bytes: command.bytes) == command)
+            #expect(SessionCommand.isReadable(command.bytes, atLevel: 2) == (position == nil))
+        }
+    }
+
     @Test func aShortValueIsNeverTakenForALongOnesHash() {
         let long = [UInt8](repeating: 7, count: 65)
         let hash = SHA1.hash(long) + withUnsafeBytes(of: UInt64(65).littleEndian) { Array($0) }

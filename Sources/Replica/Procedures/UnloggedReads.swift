@@ -30,7 +30,8 @@ struct UnloggedReads {
 
     mutating func add(_ reply: Bytes, of call: ProcedureCall) {
         forget(below: call.answeredBelow, of: call.id.session)
-        reads[call.id.session, default: []].append(Read(origin: call.origin, sequence: call.id.sequence, previous: call.previous, reply: reply))
+        reads[call.id.session, default: []].append(
+            Read(origin: call.origin, sequence: call.id.sequence, previous: call.previous, reply: reply))
         byteCount += reply.count
     }
 

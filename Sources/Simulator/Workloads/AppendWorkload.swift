@@ -2,7 +2,7 @@ import Paxos
 import RESP
 
 /// Clients append unique tags to one list, string or stream, in every way and in pipelines. The value then shows which appends have
-/// happened, how often, and in which order.
+/// happened, how often, and in which order. Reads stand anywhere in the pipelines, and some scripts append only on a condition.
 final class AppendWorkload: NodeWorkload {
     private enum Kind: CaseIterable { case list, string, stream }
 
@@ -23,6 +23,9 @@ final class AppendWorkload: NodeWorkload {
     private var key: String { space.key("log") }
     /// Scripts read this counter too. Its writer makes them run again.
     private var counter: String { space.key("counter") }
+    /// The tags that conditional scripts have appended.
+    private var marks: String { space.key("marks") }
+    private var declined: Set<String> = []
     private var appends: [String: Append] = [:]
     private var acknowledged: [String] = []
     private var longest: [Element] = []
@@ -31,7 +34,7 @@ final class AppendWorkload: NodeWorkload {
         space.repeating(count: 2) { [self] program, connection in try append(program, connection) }
         space.repeating { [self] program, connection in
             switch program.random.below(8) {
-            case 0: try read(program, connection, Request(readCommand, space.run.way(program)))
+            case 0, 2, 3: try read(program, connection, Request(readCommand, space.run.way(program)))
             case 1:
                 let response = try ClientConnection(program, database: space.database, readsLocally: true).send(Request(readCommand))
                 if response.isDone { try check(response.value, contains: [], program) }
@@ -48,36 +51,70 @@ final class AppendWorkload: NodeWorkload {
         }
     }
 
+    private func command(appending tag: String) -> [String] {
+        switch kind {
+        case .list: ["RPUSH", key, tag]
+        case .string: ["APPEND", key, tag + ","]
+        case .stream: ["XADD", key, "*", "t", tag]
+        }
+    }
+
     private func request(appending tag: String, _ way: Request.Way) -> Request {
-        let command =
-            switch kind {
-            case .list: ["RPUSH", key, tag]
-            case .string: ["APPEND", key, tag + ","]
-            case .stream: ["XADD", key, "*", "t", tag]
-            }
-        return Request(way, keys: [key], way.isScripted ? [command, ["GET", counter]] : [command])
+        Request(way, keys: [key], way.isScripted ? [command(appending: tag), ["GET", counter]] : [command(appending: tag)])
+    }
+
+    /// It writes nothing while the counter is odd, or if it has run before. So one attempt may be a read, and another one a write.
+    private func conditionalRequest(appending tag: String) -> Request {
+        let source = """
+            if redis.call('SISMEMBER', KEYS[3], ARGV[1]) == 1 then return 'again' end
+            if (redis.call('GET', KEYS[2]) or 0) % 2 == 1 then return 'declined' end
+            redis.call('SADD', KEYS[3], ARGV[1])
+            return redis.call(unpack(ARGV, 2))
+            """
+        let command = command(appending: tag)
+        return Request(script: source, keys: [key, counter, marks], [tag] + command, features: Feature.of(command))
     }
 
     private func append(_ program: Program, _ connection: ClientConnection) throws {
         // The whole value has to stay below the smallest limits.
         guard appends.count < 250 else { return }
-        let tags = (0..<program.random.pick([1, 1, 2, 3])).map { _ in space.run.newTag("t") }
         // Below feature level 3, scripts keep neither their IDs nor their order.
-        let shared = !space.run.hasNewestLevel() ? .transaction : program.random.isTrue(perMille: 500) ? space.run.way(program) : nil
-        var requests = tags.map { request(appending: $0, shared ?? space.run.way(program)) }
-        if program.random.isTrue(perMille: 100) { requests.append(Request(readCommand, shared ?? .plain)) }
-        for (index, tag) in tags.enumerated() { appends[tag] = Append(pipeline: tags[0], index: index) }
-        let responses = try connection.send(requests)
-        for (tag, response) in zip(tags, responses) {
-            appends[tag]?.response = response
-            if response.isDone { acknowledged.append(tag) }
+        let hasScripts = space.run.hasNewestLevel()
+        let shared = !hasScripts ? .transaction : program.random.isTrue(perMille: 300) ? space.run.way(program) : nil
+        // Nil stands for a read.
+        let tags = (0..<program.random.pick([1, 1, 2, 3, 6])).map { _ in program.random.isTrue(perMille: 300) ? nil : space.run.newTag("t")
         }
-        guard responses.count > tags.count, let read = responses.last, read.isDone else { return }
-        try check(read.value, contains: zip(tags, responses).filter(\.1.isDone).map(\.0), program)
+        let requests = tags.map { tag in
+            guard let tag else { return Request(readCommand, shared ?? space.run.way(program)) }
+            let isConditional = hasScripts && program.random.isTrue(perMille: 300)
+            return isConditional ? conditionalRequest(appending: tag) : request(appending: tag, shared ?? space.run.way(program))
+        }
+        let own = tags.compactMap(\.self)
+        for (index, tag) in own.enumerated() { appends[tag] = Append(pipeline: own[0], index: index) }
+        var earlier = visible
+        for (index, response) in try connection.send(requests).enumerated() {
+            if let tag = tags[index] {
+                appends[tag]?.response = response
+                try program.expect(response.value.text != "again", "exactly once: the script of \(tag) has found its own write")
+                if response.value.text == "declined" {
+                    declined.insert(tag)
+                } else if response.isDone {
+                    acknowledged.append(tag)
+                    earlier.append(tag)
+                }
+            } else if response.isDone {
+                try check(response.value, contains: earlier, program)
+                guard let later = elements(response.value).first(where: { tags[index...].contains($0.tag) }) else { continue }
+                try program.fail("order: a read of \(key) has \(later.tag), which comes behind it in its pipeline")
+            }
+        }
     }
 
+    /// What every read that begins now has to find.
+    private var visible: [String] { acknowledged + longest.map(\.tag) }
+
     private func read(_ program: Program, _ connection: ClientConnection, _ request: Request) throws {
-        let before = acknowledged
+        let before = visible
         let response = try connection.send(request)
         if response.isDone { try check(response.value, contains: before, program) }
     }
@@ -104,13 +141,13 @@ final class AppendWorkload: NodeWorkload {
         if seen.count > longest.count { longest = seen }
         let present = Set(seen.map(\.tag))
         if let tag = tags.first(where: { !present.contains($0) }) {
-            try program.fail("appends: \(tag) was acknowledged before a read of \(key), which has \(seen.count) others")
+            try program.fail("appends: \(tag) was acknowledged or read before a read of \(key), which has \(seen.count) others")
         }
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
         let response = try space.connection(program, at: node).insist(Request(readCommand))
-        try check(response.value, contains: acknowledged + longest.map(\.tag), program)
+        try check(response.value, contains: visible, program)
         var seen: Set<String> = []
         var lastIndexes: [String: Int] = [:]
         var lastSentAt = Instant.zero
@@ -119,6 +156,7 @@ final class AppendWorkload: NodeWorkload {
             guard let append = appends[tag], let response = append.response else { try program.fail("appends: no client has sent \(tag)") }
             try program.expect(seen.insert(tag).inserted, "exactly once: \(key) has \(tag) twice")
             try program.expect(response.fate != .refused, "exactly once: \(key) has \(tag), which got \(response.error ?? "null")")
+            try program.expect(!declined.contains(tag), "exactly once: \(key) has \(tag), whose script has said that it wrote nothing")
             lastSentAt = max(lastSentAt, response.sentAt)
             guard response.isDone else { continue }
             try program.expect(

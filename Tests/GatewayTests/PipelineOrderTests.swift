@@ -1,0 +1,87 @@
+import Commands
+import Gateway
+import NIOEmbedded
+import Replica
+import Routing
+import ShardState
+import Testing
+
+/// From feature level 3 on, a pipeline of any mix goes to its shard at once.
+@Suite struct PipelineOrderTests {
+    private let client: TestClient
+
+    init() throws {
+        client = try TestClient()
+        client.service.answersAtOnce = false
+    }
+
+    private var sent: [String] {
+        client.service.requests.map { request in
+            switch request {
+            case .command(.mutation(.procedure(let procedure))): procedure.position.map { "\($0)" } ?? "script"
+            case .command(.mutation(.transaction(let transaction))) where transaction.isReadOnly: "\(transaction.commands.count) logged"
+            case .command(.mutation): "write"
+            default: "read"
+            }
+        }
+    }
+
+    private func lines(_ text: String, times: Int = 1) -> String {
+        String(repeating: text.replacing(";", with: "\r\n") + "\r\n", count: times)
+    }
+
+    @Test(arguments: [
+        ("SET a 1;GET a;TTL a;SET a 2;GET a", ["write", "2 logged", "write", "1 logged"]),
+        ("SET a 1;MULTI;GET a;EXEC;SET a 2", ["write", "1 logged", "write"]),
+        ("EVAL x 1 a;EVAL x 1 a", ["first", "behindProcedures"]),
+        ("EVAL x 1 a;EVAL x 1 a;SET a 1;EVAL x 1 a", ["amongCommands", "amongCommands", "write", "amongCommands"]),
+        ("EVAL x 1 a;GET a;FCALL f 1 a", ["amongCommands", "1 logged", "amongCommands"]),
+        ("SET a 1;PUBLISH c m;SET a 2", ["write", "write"]),
+        ("GET a;SET a 1", ["read"]), ("SET a 1;DBSIZE", ["write"]), ("SET a 1;PFCOUNT a", ["write"]),
+        ("READONLY;SET a 1;GET a", ["write"]),
+    ])
+    func whatIsSentBeforeAnyAnswer(pipeline: String, expected: [String]) throws {
+        try client.send(lines(pipeline))
+        #expect(sent == expected)
+    }
+
+    @Test func eachReadGetsItsOwnAnswer() throws {
+        try client.send(lines("SET a 1") + lines("GET a;STRLEN b", times: 5) + lines("SET a 2;GET a"))
+        #expect(sent == ["write", "8 logged", "2 logged", "write", "1 logged"])
+        client.service.answerAllBackwards()
+        #expect(try client.received() == lines("+OK") + lines("$1;1;:0", times: 5) + lines("+OK;$1;2"))
+    }
+
+    @Test func manyReadsAtTheEndWaitForTheWritesAndNeedNoEntry() throws {
+        try client.send(lines("SET a 1") + lines("GET a", times: 9))
+        #expect(sent == ["write"])
+        client.service.answer()
+        #expect(try client.received() == lines("+OK"))
+        try client.send(lines("SET a 2"))
+        #expect(sent == ["write"] + Array(repeating: "read", count: 9), "a later write waits for them")
+    }
+
+    @Test func aWriteWaitsForScriptsThatHaveGoneTheirOwnWay() throws {
+        try client.send(lines("EVAL x 1 a"))
+        try client.send(lines("EVAL x 1 a;SET a 1"))
+        #expect(sent == ["first", "behindProcedures"])
+    }
+
+    @Test func aReadWhoseAnswerIsLostIsNotInDoubt() throws {
+        try client.send(lines("SET a 1;GET a"))
+        client.service.answer()
+        client.service.replies = [.failed(.indeterminate("lost"))]
+        client.service.answer()
+        #expect(try client.received().hasPrefix("+OK\r\n-UNAVAILABLE "))
+    }
+
+    @Test func aReadAtOnceOvertakesNoEarlierCommand() throws {
+        try client.send(lines("GET a"))
+        client.service.hasLease = true
+        try client.send(lines("GET a"))
+        #expect(sent == ["read", "read"])
+        client.service.answerAllBackwards()
+        _ = try client.received()
+        #expect(try client.ask("GET", "a") == "$-1\r\n" && sent.count == 2)
+    }
+}

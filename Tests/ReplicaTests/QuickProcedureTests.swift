@@ -1,0 +1,263 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Testing
+
+private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
+private func set(_ key: String, _ value: String) -> Mutation { .write(SetString(key: bytes(key), value: bytes(value))) }
+
+/// Scripts without Lua. Each answers what it has found at its key: a string, the length of a collection, or "-".
+private struct Scripts: QuickProcedurePort {
+    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
+        let (name, key) = (String(decoding: procedure.requests[0][0], as: UTF8.self), procedure.keys[0])
+        guard name != "slow", let found = try? [rows.row(of: key)] else { return nil }
+        let row = isDue(found[0]?.expiresAt, at: rows.time) ? nil : found[0]
+        let reply = (try? row?.value()) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")
+        let writes: [Mutation] =
+            switch name {
+            case "increment": [.write(Increment(key: key, by: 1))]
+            case "push": [.request("RPUSH ? job", [key])]
+            case "take" where row != nil: [.write(DeleteKeys(keys: [key]))]
+            default: []
+            }
+        let expected = [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)]
+        let effects = Transaction(conditions: [], expected: expected, commands: writes.map { .mutation($0) }, reply: reply)
+        return ProcedureResult(transaction: effects, written: [], deletesAll: false)
+    }
+}
+
+private func script(_ name: String, _ key: String, _ position: Procedure.Position = .first) -> Procedure {
+    Procedure(requests: [[bytes(name)]], keys: [bytes(key)], position: position)
+}
+
+/// A leader with both sessions of its own node open, and one of node 9, whose messages the test writes.
+private final class Leader {
+    let shard: LoneShard
+    private(set) var replies: [String] = []
+    private let remote = SessionID(node: 9, random: 1)
+
+    init(limits: ShardLimits = ShardLimits()) throws {
+        shard = try LoneShard(limits: limits)
+        shard.quick = Scripts()
+        shard.run()
+        _ = shard.ask(set("first", "1"))
+        _ = shard.ask(.procedure(script("increment", "first")))
+        hear(.openSession(timeToLive: 600_000), 1, after: 0)
+    }
+
+    func send(_ mutations: Mutation...) { send(mutations) }
+
+    func send(_ mutations: [Mutation]) {
+        for mutation in mutations {
+            shard.server.execute(.mutation(mutation), isLocal: false) { [unowned self] in replies.append(Self.text($0)) }
+        }
+        shard.run(for: .milliseconds(0))
+    }
+
+    func hear(_ mutation: Mutation, _ sequence: UInt64, after previous: UInt64, answeredBelow: UInt64 = 2) {
+        let command = SessionCommand(
+            session: remote, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation)
+        shard.server.received(
+            .propose(session: remote, sequence: sequence, previous: previous, command: command.bytes), from: NodeID(rawValue: 9))
+        shard.run(for: .milliseconds(0))
+    }
+
+    /// What node 9 was sent for this sequence.
+    func outcomes(_ sequence: UInt64) -> [Outcome] {
+        shard.sent.compactMap { if case .outcome(remote, sequence, let outcome) = $0.message { outcome } else { nil } }
+    }
+
+    private static func text(_ reply: ServiceReply) -> String {
+        switch reply {
+        case .outcome(.value(let value?)): String(decoding: value, as: UTF8.self)
+        case .outcome(.integer(let number)): "\(number)"
+        case .outcome(.set): "OK"
+        case .failed(let failure): "\(failure.parts.code)"
+        default: "\(reply)"
+        }
+    }
+}
+
+@Suite struct QuickProcedureTests {
+    /// The list does not exist before, so the later scripts expect a collection that has no number yet.
+    @Test func scriptsAndCommandsOnOneListShareACommit() throws {
+        let leader = try Leader()
+        let (entries, batches) = (leader.shard.commands.count, leader.shard.applied.count)
+        leader.send((0..<600).map { $0 % 2 == 0 ? .request("RPUSH queue plain") : .procedure(script("push", "queue", .amongCommands)) })
+        #expect(leader.replies == (0..<600).map { "\($0 % 2 == 0 ? $0 + 1 : $0)" })
+        #expect(leader.shard.commands.count == entries + 600, "none was sent again")
+        #expect(leader.shard.applied.count - batches <= 3)
+    }
+
+    @Test func aScriptSeesWhatUnappliedCommandsMoveToItsKey() throws {
+        let leader = try Leader()
+        let entries = leader.shard.commands.count
+        leader.shard.heldCommits = []
+        leader.send(.request("RPUSH a 1 2 3"), .request("RENAME a b"), .request("LMOVE b c LEFT LEFT"), .request("RPUSH b 4"))
+        leader.send(.procedure(script("push", "c", .amongCommands)), .procedure(script("push", "b", .amongCommands)))
+        leader.shard.releaseCommits()
+        #expect(leader.replies.suffix(2) == ["1", "3"])
+        #expect(leader.shard.commands.count == entries + 6 && leader.shard.running.isEmpty)
+    }
+
+    /// Commands are applied while later ones are staged, for long enough that staging begins again.
+    @Test func theForecastStaysRightWhileTheTableCatchesUp() throws {
+        let leader = try Leader()
+        let entries = leader.shard.commands.count
+        leader.shard.heldCommits = []
+        for _ in 0..<400 {
+            leader.send(.request("INCR n"), .procedure(script("increment", "n", .amongCommands)))
+            for write in leader.shard.heldCommits.take() ?? [] { leader.shard.commit(write) }
+            leader.shard.heldCommits = []
+        }
+        leader.shard.releaseCommits()
+        #expect(leader.replies == (0..<800).map { "\($0 | 1)" })
+        #expect(leader.shard.commands.count == entries + 800 && leader.shard.running.isEmpty)
+    }
+
+    @Test func aScriptThatWritesNothingNeedsNoEntry() throws {
+        let leader = try Leader()
+        let entries = leader.shard.commands.count
+        leader.shard.heldCommits = []
+        leader.send(.procedure(script("take", "none")), .procedure(script("read", "first", .behindProcedures)))
+        #expect(leader.replies == ["-", "2"])
+        leader.shard.releaseCommits()
+        leader.send(.procedure(script("increment", "first")))
+        #expect(leader.shard.commands.count == entries + 1, "the session has no gap")
+    }
+
+    @Test func aScriptWithoutAnEntryShowsNoUnappliedWrite() throws {
+        let leader = try Leader()
+        leader.shard.heldCommits = []
+        leader.send(set("first", "new"), .procedure(script("read", "first")))
+        #expect(leader.replies == ["2"])
+    }
+
+    @Test func aScriptThatReadsWaitsForTheWritesOfItsPipeline() throws {
+        let leader = try Leader()
+        leader.shard.heldCommits = []
+        leader.send(set("a", "1"), .procedure(script("read", "a", .amongCommands)), .procedure(script("read", "first", .amongCommands)))
+        #expect(leader.replies.isEmpty)
+        leader.shard.releaseCommits()
+        #expect(leader.replies == ["OK", "1", "2"])
+    }
+
+    /// Another leader's time may be a little behind.
+    @Test func aScriptThatFindsAKeyExpiredBeforeTheLogSaysSoNeedsAnEntry() throws {
+        let leader = try Leader()
+        leader.send(.request("SET brief 1 PX 5"))
+        leader.shard.now = leader.shard.now + .milliseconds(10)
+        leader.shard.heldCommits = []
+        leader.send(.procedure(script("read", "brief")))
+        #expect(leader.replies == ["OK"])
+        leader.shard.releaseCommits()
+        #expect(leader.replies == ["OK", "-"])
+    }
+
+    @Test func aScriptThatIsSentAgainGetsTheOutcomeOfItsFirstAttempt() throws {
+        let leader = try Leader()
+        let take = script("take", "first")
+        leader.hear(.procedure(take.firstAttempt), 2, after: 0)
+        leader.hear(.procedure(take), 2, after: 0)
+        leader.hear(.procedure(take.firstAttempt), 2, after: 0)
+        #expect(leader.outcomes(2) == [.value(bytes("2")), .value(bytes("2"))])
+    }
+
+    @Test func aRetryOfAReadDoesNotSeeTheWriteBehindIt() throws {
+        let leader = try Leader()
+        let read = script("read", "first", .amongCommands)
+        leader.hear(.procedure(read.firstAttempt), 2, after: 0)
+        leader.hear(set("first", "later"), 3, after: 2)
+        leader.hear(.procedure(read), 2, after: 0)
+        #expect(leader.outcomes(2) == [.unlogged(bytes("2")), .value(bytes("2")), .value(bytes("2"))])
+        #expect(leader.outcomes(3) == [.set(isApplied: true, previous: nil)])
+    }
+
+    @Test func aRetryOfAReadGoesThroughTheLog() throws {
+        let leader = try Leader()
+        leader.hear(.procedure(script("take", "k").firstAttempt), 2, after: 0)
+        leader.send(set("k", "1"))
+        leader.hear(.procedure(script("take", "k")), 2, after: 0)
+        #expect(leader.outcomes(2) == [.unlogged(bytes("-")), .value(bytes("-"))])
+    }
+
+    @Test func aPipelinedReadKeepsItsOutcomeUpToASize() throws {
+        let leader = try Leader()
+        let large = String(repeating: "x", count: 300_000)
+        leader.send(set("large", large))
+        let reads = ["first", "large"].map { Mutation.transaction(Transaction(conditions: [], commands: [.query(.get(key: bytes($0)))])) }
+        for _ in 0..<2 {
+            leader.hear(reads[0], 2, after: 0)
+            leader.hear(reads[1], 3, after: 2)
+            leader.hear(.request("MSET first later large later"), 4, after: 3)
+        }
+        #expect(leader.outcomes(2) == Array(repeating: .transaction([.value(bytes("2"))]), count: 2))
+        #expect(leader.outcomes(3) == [.transaction([.value(bytes(large))]), .failed(.alreadyAnswered)])
+    }
+
+    @Test func aSlowScriptHoldsUpOnlyItsOwnSession() throws {
+        let leader = try Leader()
+        leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND k 2"), .procedure(script("increment", "first")))
+        #expect(leader.replies == ["2"])
+        leader.shard.finishProcedure(with: "1")
+        #expect(leader.replies == ["2", "1", "2"])
+    }
+
+    @Test func aCommandWaitsForAScriptBeforeItThatWasOvertaken() throws {
+        let leader = try Leader()
+        leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND k b"))
+        leader.hear(set("k", "other"), 2, after: 0)
+        leader.shard.finishProcedure(with: "lost")
+        leader.shard.run(for: .milliseconds(50))
+        #expect(leader.replies.isEmpty)
+        leader.shard.finishProcedure(with: "a")
+        #expect(leader.replies == ["a", "2"])
+    }
+
+    @Test func aScriptBehindACommandThatIsTooLargeToStageRunsOnItsOwnThread() throws {
+        var limits = ShardLimits()
+        limits.procedureStepsMax = 2000
+        let leader = try Leader(limits: limits)
+        leader.shard.heldCommits = []
+        leader.send(.request("RPUSH list" + String(repeating: " x", count: 100)), .procedure(script("push", "list")))
+        #expect(leader.shard.running.count == 1)
+    }
+
+    @Test func aFullDiskRefusesOnlyScriptsThatWrite() throws {
+        let leader = try Leader()
+        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.send(.procedure(script("increment", "first")))
+        leader.shard.run(for: .milliseconds(50))
+        leader.send(.procedure(script("read", "first")))
+        #expect(leader.replies == ["DISKFULL", "2"])
+    }
+
+    @Test(arguments: [true, false]) func aLeaderThatLacksAScriptGetsItsSource(hasScript: Bool) throws {
+        let leader = try Leader()
+        if hasScript { leader.shard.scripts[[1]] = [2] }
+        var procedure = script("increment", "first")
+        procedure.sources = [Procedure.Source(hash: [1], text: [2])]
+        leader.send(.procedure(procedure))
+        #expect(leader.replies == (hasScript ? ["2"] : []))
+        leader.shard.run(for: .milliseconds(50))
+        #expect(leader.replies == ["2"])
+    }
+
+    @Test func scriptsThatOnlyReadKeepTheirSessionAlive() throws {
+        var limits = ShardLimits()
+        limits.sessionTimeToLive = .milliseconds(3_000)
+        let leader = try Leader(limits: limits)
+        func openings() -> Int {
+            leader.shard.commands.count { (try? SessionCommand(bytes: $0))?.mutation == .openSession(timeToLive: 3_000) }
+        }
+        let before = openings()
+        for _ in 0..<20 {
+            leader.send(.procedure(script("read", "first")))
+            leader.shard.run(for: .milliseconds(500))
+        }
+        leader.send(.procedure(script("increment", "first")))
+        #expect(leader.replies == Array(repeating: "2", count: 21) && openings() == before)
+    }
+}
