@@ -24,7 +24,7 @@ extension ByteBuffer {
             version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writeItems("*", items.count, items, as: version)
         case .strings(let strings):
             writeNumber("*", Int64(strings.count))
-            for string in strings { write(.string(string), as: version) }
+            for string in strings { if let string { writeBulk(string) } else { write(.null, as: version) } }
         case .pairs(let items): version == .resp3 ? writePairs(items, as: version) : writeItems("*", items.count, items, as: version)
         case .keyed(let items): version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writePairs(items, as: version)
         case .push(let items): writeItems(version == .resp3 ? ">" : "*", items.count, items, as: version)
@@ -33,25 +33,34 @@ extension ByteBuffer {
     }
 
     package mutating func writeNumber(_ type: StaticString, _ value: Int64) {
-        // Nearly every reply has a number, and a `String` of it would cost more than the rest of a short reply.
-        writeWithUnsafeMutableBytes(minimumWritableBytes: 24) { line in
-            var (rest, end) = (value.magnitude, value < 0 ? 2 : 1)
-            (line[0], line[1]) = (type.utf8Start[0], UInt8(ascii: "-"))
-            let start = end
-            repeat {
-                line[end] = UInt8(ascii: "0") + UInt8(rest % 10)
-                (rest, end) = (rest / 10, end + 1)
-            } while rest > 0
-            line[start..<end].reverse()
-            (line[end], line[end + 1]) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
-            return end + 2
-        }
+        writeWithUnsafeMutableBytes(minimumWritableBytes: Self.numberBytesMax) { Self.putNumber(type, value, into: $0) }
     }
 
+    private static let numberBytesMax: Int = 24
+
+    /// Returns the length of the line. Nearly every reply has a number, and a `String` of it would cost more than the rest of a short reply.
+    private static func putNumber(_ type: StaticString, _ value: Int64, into line: UnsafeMutableRawBufferPointer) -> Int {
+        var (rest, end) = (value.magnitude, value < 0 ? 2 : 1)
+        (line[0], line[1]) = (type.utf8Start[0], UInt8(ascii: "-"))
+        let start = end
+        repeat {
+            line[end] = UInt8(ascii: "0") + UInt8(rest % 10)
+            (rest, end) = (rest / 10, end + 1)
+        } while rest > 0
+        line[start..<end].reverse()
+        (line[end], line[end + 1]) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
+        return end + 2
+    }
+
+    /// In one write, since each write checks the buffer's owner and its capacity.
     private mutating func writeBulk(_ bytes: [UInt8]) {
-        writeNumber("$", Int64(bytes.count))
-        writeBytes(bytes)
-        writeStaticString("\r\n")
+        writeWithUnsafeMutableBytes(minimumWritableBytes: Self.numberBytesMax + bytes.count + 2) { free in
+            let start = Self.putNumber("$", Int64(bytes.count), into: free)
+            let end = start + bytes.count
+            bytes.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: free[start..<end]).copyMemory(from: $0) }
+            (free[end], free[end + 1]) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
+            return end + 2
+        }
     }
 
     package mutating func writeError(_ text: String) { writeLine("-", text) }

@@ -63,11 +63,21 @@ extension Collection {
 
     /// Nil for what `bytes` never returns.
     package init?(kind: Kind, bytes: [UInt8]) {
-        guard var numbers = [UInt64](text: bytes), numbers.count >= 3 else { return nil }
-        self.init(kind: kind, id: numbers[0])
-        (count, hash) = (numbers[1], numbers[2])
-        numbers.removeFirst(3)
-        details = numbers
+        self.init(kind: kind, id: 0)
+        // Each command on a collection comes here, and most collections need no array of details.
+        var index = 0
+        let isText = bytes.forEachNumber { number in
+            switch index {
+            case 0: id = number
+            case 1: count = number
+            case 2: hash = number
+            default:
+                if index == 3 { details.reserveCapacity(4) }
+                details.append(number)
+            }
+            index += 1
+        }
+        guard isText, index >= 3 else { return nil }
     }
 }
 
@@ -88,6 +98,22 @@ extension [UInt8] {
             text[..<count].reverse()
         }
     }
+
+    /// False for what is no such text.
+    @inline(__always) fileprivate func forEachNumber(_ body: (UInt64) -> Void) -> Bool {
+        var number: UInt64 = 0
+        for byte in self {
+            if byte == UInt8(ascii: " ") {
+                body(number)
+                number = 0
+            } else {
+                guard UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte else { return false }
+                number = number &* 10 &+ UInt64(byte - UInt8(ascii: "0"))
+            }
+        }
+        body(number)
+        return true
+    }
 }
 
 extension [UInt64] {
@@ -95,17 +121,7 @@ extension [UInt64] {
     package init?(text: [UInt8]) {
         self = []
         reserveCapacity(8)
-        var number: UInt64 = 0
-        for byte in text {
-            if byte == UInt8(ascii: " ") {
-                append(number)
-                number = 0
-            } else {
-                guard UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte else { return nil }
-                number = number &* 10 &+ UInt64(byte - UInt8(ascii: "0"))
-            }
-        }
-        append(number)
+        guard text.forEachNumber({ append($0) }) else { return nil }
     }
 }
 

@@ -76,6 +76,15 @@ extension [UInt8] {
     /// Eight bytes, so that the order of the bytes is that of the numbers.
     package init(ordered number: UInt64) { self = Swift.withUnsafeBytes(of: number.bigEndian) { [UInt8]($0) } }
 
+    /// The same between a tag and further bytes, with one allocation.
+    package init(tag: UInt8, ordered number: UInt64, _ rest: [UInt8] = []) {
+        self.init(unsafeUninitializedCapacity: 9 + rest.count) { bytes, count in
+            bytes[0] = tag
+            UnsafeMutableRawBufferPointer(bytes).storeBytes(of: number.bigEndian, toByteOffset: 1, as: UInt64.self)
+            count = bytes[9...].initialize(fromContentsOf: rest)
+        }
+    }
+
     /// The number that `init(ordered:)` has written at `offset`; 0 where there are not enough bytes.
     package func orderedNumber(at offset: Int = 0) -> UInt64 {
         guard offset >= 0, offset + 8 <= count else { return 0 }

@@ -5,12 +5,6 @@ package struct LayeredElements {
 
     package init(_ layers: [SortedMap]) { self.layers = layers }
 
-    /// Nil if no layer knows the subkey.
-    package func change(at subkey: [UInt8]) -> [UInt8]?? {
-        for layer in layers { if let value = layer[subkey] { return .some(value) } }
-        return nil
-    }
-
     /// The first elements of the range. `base` reads the base, at most as many as it is told.
     package func elements(
         in range: ElementRange, limit: Int, base: (ElementRange, Int) throws -> [Element]
@@ -41,6 +35,10 @@ package struct LayeredElements {
     }
 
     private func merge(_ page: [Element], in range: ElementRange, limit: Int, into found: inout [Element]) {
+        if page.isEmpty, found.isEmpty, layers.count == 1 {
+            found = layers[0].elements(in: range, limit: limit)
+            return
+        }
         var sources = layers.indices.compactMap { index in layers[index].cursor(in: range).map { Source(layer: index, cursor: $0) } }
         var rest = page[...]
         while found.count < limit {

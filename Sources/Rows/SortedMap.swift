@@ -176,6 +176,17 @@ package struct SortedMap: Sendable {
         return true
     }
 
+    /// The first elements of the range, at most `limit`. It passes those that have gone.
+    package func elements(in range: ElementRange, limit: Int) -> [Element] {
+        guard limit > 0, var cursor = cursor(in: range) else { return [] }
+        var found: [Element] = []
+        found.reserveCapacity(min(limit, count, 32))
+        repeat {
+            if let value = value(at: cursor) { found.append(Element(subkey: key(at: cursor), value: value)) }
+        } while found.count < limit && advance(&cursor, isReversed: range.isReversed)
+        return found
+    }
+
     /// In order.
     package var entries: some Sequence<Entry> { blocks.lazy.map(\.entries).joined() }
 }

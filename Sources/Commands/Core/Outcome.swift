@@ -31,6 +31,9 @@ struct BoundedAnswer {
     private(set) var isTooLong = false
     private var byteCount = 0
 
+    /// `count` may come from a client, so it reserves room only for a short answer.
+    init(expecting count: Int = 0) { if count > 0 { values.reserveCapacity(min(count, 256)) } }
+
     mutating func append(_ value: [UInt8]) { append(optional: value) }
 
     mutating func append(optional value: [UInt8]?) {

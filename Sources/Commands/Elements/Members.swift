@@ -8,8 +8,8 @@ enum MemberSubkey {
     static let all: ElementRange = ElementRange(under: [1])
     private static let nameOffset: Int = 9
 
-    static func of(_ member: Bytes) -> Bytes { from(Checksum.of(member)) + member }
-    static func from(_ hash: UInt64) -> Bytes { [1] + Bytes(ordered: hash) }
+    static func of(_ member: Bytes) -> Bytes { Bytes(tag: 1, ordered: Checksum.of(member), member) }
+    static func from(_ hash: UInt64) -> Bytes { Bytes(tag: 1, ordered: hash) }
     static func member(_ subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(nameOffset)) }
     static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
 }

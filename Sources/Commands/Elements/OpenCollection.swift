@@ -112,7 +112,7 @@ struct ElementPages {
         guard !isAtEnd, !rest.isEmpty else { return [] }
         let page = try rows.elements(in: rest, of: collection, limit: limit)
         isAtEnd = page.count < limit
-        if let last = page.last { rest = rest.following(last.subkey) }
+        if !isAtEnd, let last = page.last { rest = rest.following(last.subkey) }
         limit = min(2 * limit, Self.limitMax)
         return page
     }

@@ -32,9 +32,9 @@ struct HashAll: ReadOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let hash = try rows.collection(of: key, .hash) else { return .values([]) }
         let due = try rows.dueFields(of: hash)
-        var answer = BoundedAnswer()
+        var answer = BoundedAnswer(expecting: Int(clamping: hash.count &* 2))
         try rows.forEachElement(in: MemberSubkey.all, of: hash) { element in
-            if due.contains(element.subkey) { return true }
+            if !due.isEmpty, due.contains(element.subkey) { return true }
             if withFields { answer.append(MemberSubkey.member(element.subkey)) }
             if withValues { answer.append(element.value) }
             return !answer.isTooLong

@@ -111,7 +111,10 @@ struct ListPop: WriteOperation {
             guard var list = try OpenCollection(existing: key, .list, in: rows) else { continue }
             var answer = BoundedAnswer()
             var taken: [Element] = []
-            if count > 0 {
+            if count == 1, let element = try rows.listElement(at: end, of: list.header) {
+                answer.append(element.value)
+                taken.append(element)
+            } else if count > 0 {
                 try rows.forEachListElement(from: end, of: list.header) { element in
                     answer.append(element.value)
                     taken.append(element)

@@ -24,8 +24,9 @@ struct ListRange: ReadOperation {
         guard let list = try rows.collection(of: key, .list), let indexes = list.indexes(first, last),
             let start = try rows.listElement(atIndex: indexes.lowerBound, of: list)
         else { return .values([]) }
-        var answer = BoundedAnswer()
-        try rows.forEachElement(in: ElementRange(from: start.subkey, to: ListPositions.all.upper), of: list) { element in
+        var answer = BoundedAnswer(expecting: indexes.count)
+        let range = ElementRange(from: start.subkey, to: ListPositions.all.upper)
+        try rows.forEachElement(in: range, of: list, expected: min(indexes.count, 128)) { element in
             answer.append(element.value)
             return answer.values.count < indexes.count && !answer.isTooLong
         }

@@ -25,7 +25,7 @@ struct ListPositions {
     static let step: UInt64 = 1 << 16
     static let all: ElementRange = ElementRange(under: [1])
 
-    static func subkey(_ position: UInt64) -> Bytes { [1] + Bytes(ordered: position) }
+    static func subkey(_ position: UInt64) -> Bytes { Bytes(tag: 1, ordered: position) }
     static func position(of element: Element) -> UInt64 { element.subkey.orderedNumber(at: 1) }
 
     var first: UInt64
@@ -74,14 +74,24 @@ extension OpenCollection {
     mutating func removeListElements(_ elements: [Element], from rows: inout some Rows) throws {
         guard !elements.isEmpty else { return }
         var positions = ListPositions(header)
+        // While only the ends of a regular list go, the new ends need no look-up.
+        var areEndsKnown = positions.areRegular(header.count)
         for element in elements {
             try remove(element, from: &rows)
-            positions.removed(ListPositions.position(of: element))
+            let position = ListPositions.position(of: element)
+            positions.removed(position)
+            switch position {
+            case positions.first: positions.first &+= ListPositions.step
+            case positions.last: positions.last &-= ListPositions.step
+            default: areEndsKnown = false
+            }
         }
         header.count -= UInt64(elements.count)
         guard header.count > 0 else { return }
-        positions.first = try rows.listElement(at: .left, of: header).map(ListPositions.position) ?? 0
-        positions.last = try rows.listElement(at: .right, of: header).map(ListPositions.position) ?? 0
+        if !areEndsKnown {
+            positions.first = try rows.listElement(at: .left, of: header).map(ListPositions.position) ?? 0
+            positions.last = try rows.listElement(at: .right, of: header).map(ListPositions.position) ?? 0
+        }
         header.details = positions.details
     }
 }
@@ -93,7 +103,10 @@ extension ReadableRows {
     }
 
     func listElement(at end: ListEnd, of list: Collection) throws -> Element? {
-        try elements(in: ListPositions(list).range(from: end), of: list, limit: 1).first
+        let positions = ListPositions(list)
+        // A range is looked up in the file too. A single element that was pushed lately is not.
+        return try wholeElement(ListPositions.subkey(end == .left ? positions.first : positions.last), of: list)
+            ?? elements(in: positions.range(from: end), of: list, limit: 1).first
     }
 
     /// Takes one look-up while the positions are regular. Otherwise it counts the elements from the nearer end.

@@ -14,7 +14,9 @@ enum RankIndex {
     private static let levelMax = 8
 
     static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order) + member }
-    static func member(_ entry: some Sequence<UInt8>) -> Bytes { Bytes(entry.dropFirst(8)) }
+    static func member(_ entry: Bytes) -> Bytes { Bytes(entry.dropFirst(8)) }
+    static func member(at subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(9)) }
+    static func score(at subkey: Bytes) -> Score { Score(order: subkey.orderedNumber(at: 1)) }
     static func score(_ entry: Bytes) -> Score { Score(order: entry.orderedNumber()) }
 
     /// The elements of the members, in their order.

@@ -41,5 +41,5 @@ extension Reply {
 extension ReplyForm {
     static let score: ReplyForm = .value { .score($0) }
     static let scored: ReplyForm = .values { .pairs(Reply.membersAndScores($0)) }
-    static let withoutScores: ReplyForm = .values { .strings($0.inPairs.map(\.0)) }
+    static let withoutScores: ReplyForm = .values { values in .strings((0..<values.count / 2).map { values[2 * $0] }) }
 }

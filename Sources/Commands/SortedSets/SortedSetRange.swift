@@ -161,6 +161,11 @@ extension SortedSetRange {
 extension ReadableRows {
     /// Calls `body` with each member's entry in `RankIndex`, until it returns false.
     func forEachMember(in range: SortedSetRange, of set: Collection, _ body: (_ entry: Bytes) throws -> Bool) throws {
+        try forEachElement(in: range, of: set) { try body(RankIndex.entry(at: $0.subkey)) }
+    }
+
+    /// The same with the element of each entry.
+    func forEachElement(in range: SortedSetRange, of set: Collection, _ body: (Element) throws -> Bool) throws {
         guard range.offset >= 0, range.count != 0, var (subkeys, rest) = try range.subkeys(in: set, self) else { return }
         if range.count > 0 { rest = min(rest, range.count) }
         var skipped = range.offset
@@ -184,7 +189,7 @@ extension ReadableRows {
                 return true
             }
             rest -= 1
-            return try body(RankIndex.entry(at: element.subkey)) && rest > 0
+            return try body(element) && rest > 0
         }
     }
 }
