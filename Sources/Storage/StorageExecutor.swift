@@ -7,8 +7,11 @@ package protocol StorageExecutor: Sendable {
     func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void)
     /// Runs `work` on the caller's thread if no other work runs or waits, and returns its result. Otherwise returns false.
     func runIfIdle(_ work: () -> Bool) -> Bool
+    /// The same for work that changes nothing and takes its own locks. Work that is enqueued meanwhile may run beside it.
+    func readIfIdle(_ work: () -> Bool) -> Bool
 }
 
 extension StorageExecutor {
     package func runIfIdle(_ work: () -> Bool) -> Bool { false }
+    package func readIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
 }

@@ -81,6 +81,8 @@ package final class SerialQueue: StorageExecutor {
 
     private let pool: ThreadPool
     private let state = Mutex(State())
+    /// All enqueued work is done, and the queue has not stopped. It changes only under the lock of `state`.
+    private let isIdle: Atomic<Bool> = Atomic(true)
 
     package init(_ pool: ThreadPool) { self.pool = pool }
 
@@ -94,12 +96,15 @@ package final class SerialQueue: StorageExecutor {
         let isIdle = state.withLock { state in
             guard !state.hasThread, !state.hasStopped else { return false }
             state.hasThread = true
+            self.isIdle.store(false, ordering: .relaxed)
             return true
         }
         guard isIdle else { return false }
         defer { if keepsThread() { pool.serve(self) } }
         return work()
     }
+
+    package func readIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
 
     /// Returns once all work enqueued so far is done. What comes later is dropped, and so is delayed work that is not due yet. Don't call it on
     /// a thread of the pool.
@@ -114,6 +119,7 @@ package final class SerialQueue: StorageExecutor {
             guard !state.hasStopped else { return false }
             state.hasStopped = isLast
             state.work.append(work)
+            isIdle.store(false, ordering: .relaxed)
             defer { state.hasThread = true }
             return !state.hasThread
         }
@@ -134,6 +140,7 @@ package final class SerialQueue: StorageExecutor {
     private func keepsThread() -> Bool {
         state.withLock { state in
             state.hasThread = !state.work.isEmpty
+            isIdle.store(!state.hasThread && !state.hasStopped, ordering: .releasing)
             return state.hasThread
         }
     }

@@ -28,11 +28,14 @@ import Testing
     private let recorder = Recorder()
     private let thread = HeldExecutor()
 
-    /// The file has `key2` to `key100`, and memory has no key.
-    private func open(budget: CacheBudget? = nil, _ change: (inout StorageLimits) -> Void = { _ in }) throws -> TableStore {
+    /// The file has `key2` to `key100` and what `requests` write from slot 101 on. Memory has no key.
+    private func open(
+        budget: CacheBudget? = nil, requests: [String] = [], _ change: (inout StorageLimits) -> Void = { _ in }
+    ) throws -> TableStore {
         let first = try replicas.open()
-        first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 100), chosenUpTo: Slot(100)))
-        first.table.apply(log(through: 100))
+        let entries = log(through: 100) + requests.enumerated().map { entry(101 + UInt64($0), .request($1)) }
+        first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(UInt64(entries.count))))
+        first.table.apply(entries)
         first.close()
         var limits = StorageLimits()
         change(&limits)
@@ -63,6 +66,62 @@ import Testing
         #expect(!isReadAtOnce(key, "new", from: table))
         table.apply([set(103, key, "newer")])
         #expect(isReadAtOnce(key, "newer", from: table))
+    }
+
+    private func isAnsweredAtOnce(_ line: String, by table: TableStore) -> Bool {
+        let brief = table.answerAtOnce(.request(line), at: ReadTime())
+        table.read([.request(line)])
+        thread.run()
+        #expect(brief == nil || brief == recorder.lastAnswer)
+        return brief != nil
+    }
+
+    private static let collections: [String] = [
+        "HSET hash a 1 b 2", "RPUSH list a b c", "ZADD ranking " + (0..<2000).map { "\($0) m\($0)" }.joined(separator: " "),
+    ]
+
+    @Test(arguments: [
+        "TTL key2", "EXISTS key2 missing", "STRLEN key2", "MGET key2 key3", "HGET hash a", "HGET hash missing", "HGETALL hash", "HLEN hash",
+        "LRANGE list 0 -1", "ZRANGEBYSCORE ranking 500 509", "ZREVRANGE ranking 0 9",
+    ])
+    func aShortReadIsAnsweredAtOnceTheSecondTime(line: String) throws {
+        let table = try open(requests: Self.collections)
+        #expect(!isAnsweredAtOnce(line, by: table))
+        #expect(isAnsweredAtOnce(line, by: table))
+    }
+
+    @Test(arguments: ["ZRANGE ranking 0 199", "LCS key2 key3", "HSCAN hash 0 MATCH *a*", "HRANDFIELD hash -1000", "PFCOUNT missing"])
+    func aLongReadIsLeftToTheThread(line: String) throws {
+        let table = try open(requests: Self.collections)
+        for _ in 0..<2 { #expect(!isAnsweredAtOnce(line, by: table)) }
+    }
+
+    @Test func cachedRangesJoinAndFollowWrites() throws {
+        let table = try open(requests: Self.collections)
+        for range in ["10 20", "30 40", "15 35"] { #expect(!isAnsweredAtOnce("ZRANGEBYSCORE ranking \(range)", by: table)) }
+        #expect(isAnsweredAtOnce("ZRANGEBYSCORE ranking 12 38", by: table))
+        let query = Query.request("ZRANGEBYSCORE ranking 20 21")
+        table.apply([entry(104, .request("ZADD ranking 20.5 m21"))])
+        #expect(table.answerAtOnce(query, at: ReadTime()) == nil, "the entry comes first")
+        thread.run()
+        #expect(table.answerAtOnce(query, at: ReadTime()) == .values(["m20", "20", "m21", "20.5"].map(bytes)))
+    }
+
+    @Test func aScanLeavesOtherCollectionsInTheCache() throws {
+        let table = try open(requests: Self.collections) { $0.cachedBytesMax = 40_000 }
+        #expect(!isAnsweredAtOnce("HGETALL hash", by: table))
+        #expect(!isAnsweredAtOnce("ZRANGE ranking 0 -1", by: table))
+        for score in stride(from: 0, to: 2000, by: 10) { _ = isAnsweredAtOnce("ZRANGEBYSCORE ranking \(score) \(score + 10)", by: table) }
+        #expect(isAnsweredAtOnce("HGETALL hash", by: table))
+        #expect(!isAnsweredAtOnce("ZRANGEBYSCORE ranking 100 110", by: table))
+    }
+
+    @Test(arguments: ["GET short", "EXISTS short", "HGETALL hash"])
+    func whatExpiresAfterTheLogsTimeIsLeftToTheThread(line: String) throws {
+        let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1 b 2", "HPEXPIREAT hash 5000 FIELDS 1 a"])
+        #expect(!isAnsweredAtOnce(line, by: table))
+        #expect(table.answerAtOnce(.request(line), at: ReadTime(time: 4999, followsLog: true)) == recorder.lastAnswer)
+        #expect(table.answerAtOnce(.request(line), at: ReadTime(time: 5000, followsLog: true)) == nil)
     }
 
     @Test func aFullBatchIsLeftToTheThread() throws {

@@ -25,8 +25,11 @@ final class TemporaryDirectory: Sendable {
 /// An executor that runs work at once, on the caller's thread. Delayed work runs on request.
 final class InlineExecutor: StorageExecutor {
     private let delayed = Mutex<[@Sendable () -> Void]>([])
+    /// Without it, all reads take the path of the table's thread.
+    let allowsReads: Atomic<Bool> = Atomic(false)
 
     func enqueue(_ work: @escaping @Sendable () -> Void) { work() }
+    func readIfIdle(_ work: () -> Bool) -> Bool { allowsReads.load(ordering: .relaxed) && work() }
 
     func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
         delayed.withLock { $0.append(work) }
@@ -71,6 +74,7 @@ final class Recorder: Sendable {
     private let stall = DispatchSemaphore(value: 0)
 
     var seen: Seen { state.withLock { $0 } }
+    var lastAnswer: Outcome? { state.withLock { $0.answers.last } }
 
     var handlers: StorageHandlers {
         StorageHandlers(
@@ -96,6 +100,7 @@ final class Recorder: Sendable {
                     case .snapshotStored(_, let upTo): seen.storedUpTo.append(upTo)
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
+                    case .jobDone: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }

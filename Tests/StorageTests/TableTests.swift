@@ -204,14 +204,15 @@ import Testing
     }
 
     /// Applies the same commands to the table and to a reference in memory. At random moments the files are opened again, either after a
-    /// crash, which leaves only what was committed, or after a normal stop.
-    @Test(arguments: 1...12)
+    /// crash, which leaves only what was committed, or after a normal stop. From seed 13 on, reads between the writes fill the caches.
+    @Test(arguments: 1...24)
     func theTableIsTheReferencesEqual(seed: UInt64) throws {
         var random = RandomCommands(seed: seed)
         var reference = ReferenceTable()
         var directories = replicas
         directories.limits.unwrittenEntriesMax = [65_536, 1, 7, 50][Int(seed % 4)]
-        directories.limits.cachedBytesMax = [64 << 20, 1500, 0][Int(seed % 3)]
+        directories.limits.cachedBytesMax = (seed <= 12 ? [64 << 20, 1500, 0] : [64 << 20, 6000, 40_000])[Int(seed % 3)]
+        var reads = RandomReads(seed: seed)
         var recorder = Recorder()
         var replica = try directories.open(recorder)
         var slot: UInt64 = 0
@@ -230,6 +231,9 @@ import Testing
                 let before = recorder.seen.outcomes.count
                 replica.table.apply(batch)
                 #expect(recorder.seen.outcomes.dropFirst(before).map(\.outcome) == outcomes, "seed \(seed), slot \(slot)")
+                if seed > 12 {
+                    try reads.compare(replica.table, directories.executor, recorder, reference, slot: slot, "seed \(seed), slot \(slot)")
+                }
                 if random.number(below: 3) == 0 { directories.executor.runDelayed() }
                 if random.number(below: 6) > 0 { continue }
             }
@@ -240,6 +244,7 @@ import Testing
             try compare(replica, recorder, reference, "seed \(seed), slot \(slot)")
         }
         replica.close()
+        #expect(seed <= 12 || reads.briefCount > 100)
         let inspection = try ReplicaInspection(directory: directories.path)
         #expect(inspection.table?.largestID == reference.rows.largestID)
         #expect(try Sessions(records: inspection.table?.sessions ?? []) == reference.sessions)

@@ -41,6 +41,10 @@ package protocol ReadOperation: DataOperation {
 
     /// The same read as a script runs it.
     var inScript: Self { get }
+
+    /// Whether its work is about proportional to its operands and to the bytes that it reads. Only then can a budget of bytes bound its time on
+    /// the event loop.
+    var isLinear: Bool { get }
 }
 
 /// An operation that goes through the log. Every replica must come to the same result, so it uses only its operands, the rows and the context.
@@ -164,6 +168,7 @@ extension DataOperation {
 
 extension ReadOperation {
     package var inScript: Self { self }
+    package var isLinear: Bool { true }
 }
 
 extension WriteOperation {

@@ -71,6 +71,7 @@ struct MemberScan: ReadOperation {
     }
 
     var code: OperationCode { .collection(2) }
+    var isLinear: Bool { pattern == nil }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
@@ -140,6 +141,7 @@ struct RandomMembers: ReadOperation {
     }
 
     var code: OperationCode { .collection(3) }
+    var isLinear: Bool { count >= -64 }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)

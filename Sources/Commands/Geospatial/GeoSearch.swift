@@ -39,6 +39,7 @@ struct GeoSearch: ReadOperation {
     }
 
     var code: OperationCode { .collection(120, level: 3) }
+    var isLinear: Bool { false }
     var hasProcedureFallback: Bool { true }
     var inScript: GeoSearch { GeoSearch(query: query) }
 

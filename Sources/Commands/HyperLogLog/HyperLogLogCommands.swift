@@ -44,6 +44,7 @@ struct HyperLogLogCount: ReadOperation {
     ) { .read(HyperLogLogCount(keys: try $0.keys(from: 1)), .integer) }
 
     var code: OperationCode { .collection(131, level: 3) }
+    var isLinear: Bool { false }
     var needsProcedure: Bool { keys.count > HyperLogLog.mergedKeysMax }
     var hasProcedureFallback: Bool { true }
 

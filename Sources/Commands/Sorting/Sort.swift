@@ -52,6 +52,7 @@ struct Sort: ReadOperation {
     }
 
     var code: OperationCode { .collection(4) }
+    var isLinear: Bool { false }
     var keyPatterns: [Bytes] { [weightPattern] + resultPatterns }
 
     var inScript: Sort {

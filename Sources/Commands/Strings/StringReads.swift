@@ -127,6 +127,7 @@ struct CompareStrings: ReadOperation {
     }
 
     var code: OperationCode { .kind(13) }
+    var isLinear: Bool { false }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)

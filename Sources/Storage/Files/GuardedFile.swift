@@ -41,6 +41,12 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         }
     }
 
+    /// Never waits, and opens nothing. Nil also when the file is in use, is closed or has failed.
+    func ifAvailable<Result: Sendable>(_ body: (inout File) -> Result?) -> Result? {
+        if hasFailed.load(ordering: .relaxed) { return nil }
+        return file.withLockIfAvailable { file -> Result? in file == nil ? nil : body(&file!) } ?? nil
+    }
+
     /// Nil when the file is closed or has failed.
     func perform<Result: Sendable>(_ body: (inout File) throws(StorageError) -> Result) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }

@@ -136,7 +136,7 @@ struct AppliedTable: ~Copyable {
     var isFull: Bool { schedule.isFull(keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes) }
 
     /// Whether entries and queries have to wait in the backlog.
-    var isWaiting: Bool { isPaused || (isFull && isBatchUnderWay) }
+    var isWaiting: Bool { isPaused || (isBatchUnderWay && isFull) }
 
     mutating func takeBacklog() -> [TableWork] {
         defer { backlog = [] }
@@ -148,15 +148,29 @@ struct AppliedTable: ~Copyable {
     /// More entries or queries than these are worth waking a thread.
     static let briefCountMax = 16
     private static let briefEntryBytesMax = 4096
+    private static let briefQueryBytesMax: Int = 2048
 
-    /// Whether the work takes only microseconds, and needs no file.
-    func isBrief(_ work: TableWork) -> Bool {
-        guard !isWaiting, backlog.isEmpty else { return false }
-        switch work {
-        case .read(let queries, _): return queries.allSatisfy { if case .get(let key) = $0 { rows.holdsString(of: key) } else { false } }
-        case .apply(let entries): return entries.allSatisfy { isBrief($0.entry) }
-        case .replay, .job, .findExpired, .rolledForward, .call: return false
+    /// Whether applying the entries takes only microseconds, and needs no file.
+    func isBrief(_ entries: [SlottedEntry]) -> Bool { !isWaiting && backlog.isEmpty && entries.allSatisfy { isBrief($0.entry) } }
+
+    /// What `answers` would give. Nil if other work has to come first, or if the read is not brief (`BriefRows`).
+    mutating func briefAnswer(_ query: Query, at time: ReadTime) -> Outcome? {
+        guard !isWaiting, backlog.isEmpty else { return nil }
+        if case .get(let key) = query {
+            guard machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
+            // The value is not copied, so its length does not count.
+            guard let row = rows.settledRow(of: key, until: time.time) else { return nil }
+            return row?.kind == nil ? .value(row?.value) : .failed(.wrongKind)
         }
+        guard case .read(let read) = query, read.isLinear, read.byteCount <= Self.briefQueryBytesMax else { return nil }
+        return Self.briefAnswer(query, at: time.time, machine, &rows)
+    }
+
+    /// The parameters lend the two fields separately, so that neither is copied.
+    private static func briefAnswer(_ query: Query, at time: UInt64, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows)
+        -> Outcome?
+    {
+        rows.briefly(at: time) { try machine.answer(query, from: $0, at: time) }
     }
 
     private func isBrief(_ entry: Entry) -> Bool {
@@ -194,9 +208,11 @@ struct AppliedTable: ~Copyable {
     }
 
     /// As of everything applied. `pending` gets the queries that can't be answered before the log's time has advanced.
-    borrowing func answers(_ queries: [Query], at time: ReadTime, pending: inout [Query]) throws(StorageError) -> [Outcome] {
+    mutating func answers(_ queries: [Query], at time: ReadTime, pending: inout [Query]) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
+        rows.isAnswering = true
+        defer { rows.isAnswering = false }
         do {
             rows.beginReading()
             if time.time <= rows.time || rows.isNothingExpired(at: time.time) {
@@ -221,7 +237,9 @@ struct AppliedTable: ~Copyable {
         return answers
     }
 
-    borrowing func run(_ job: any TableJob) throws(StorageError) {
+    mutating func run(_ job: any TableJob) throws(StorageError) {
+        rows.isAnswering = true
+        defer { rows.isAnswering = false }
         do {
             rows.beginReading()
             try job.run(on: rows, machine)

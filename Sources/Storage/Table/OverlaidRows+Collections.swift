@@ -6,8 +6,16 @@ extension OverlaidRows {
     var nextCollection: UInt64 { memory.largestID + 1 }
 
     func collection(of key: [UInt8]) throws -> Collection? {
-        let found = try currentRow(HashedKey(key)).row
-        guard let found, !isDue(found.keyExpiresAt, at: memory.time) else { return nil }
+        let key = HashedKey(key)
+        if let known = held(key) {
+            guard let row = existing(known) else { return nil }
+            guard let kind = row.kind else { throw WrongKind() }
+            guard let collection = Collection(kind: kind, bytes: row.value) else {
+                throw SQLiteError.damagedRow(id: row.id, of: "key_values")
+            }
+            return collection
+        }
+        guard let found = try storedRow(of: key), !isDue(found.keyExpiresAt, at: memory.time) else { return nil }
         guard found.kind != nil else { throw WrongKind() }
         return try found.collection
     }
@@ -25,28 +33,70 @@ extension OverlaidRows {
     }
 
     func element(at place: [UInt8], of collection: UInt64) throws -> [UInt8]? {
-        let (layers, isWhole) = elementLayers(of: collection)
-        if let change = LayeredElements(layers).change(at: place) { return change }
-        return isWhole ? nil : try stored.opened().element(at: place, of: collection)
+        if let value = heldElement(at: place, of: collection) { return value }
+        let value = try stored.opened().element(at: place, of: collection)
+        if isAnswering {
+            let found = value.map { [Element(subkey: place, value: $0)] } ?? []
+            elementCache.add(found, in: ElementRange(from: place, to: place + [0]), of: collection, limit: 1)
+        }
+        return value
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        let range = memory.ends.narrowed(range, of: collection)
-        let (layers, isWhole) = elementLayers(of: collection)
-        return try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
+        guard limit > 0, !range.isEmpty else { return [] }
+        if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
+        let (layers, isWhole) = (elementLayers(of: collection), holdsWhole(collection))
+        let found = try LayeredElements(layers).elements(in: memory.ends.narrowed(range, of: collection), limit: limit) { range, limit in
             isWhole ? [] : try stored.opened().elements(in: range, of: collection, limit: limit)
         }
+        if isAnswering, !isWhole || !Self.areShort(layers) { elementCache.add(found, in: range, of: collection, limit: limit) }
+        return found
     }
+
+    /// Nil if only the file knows the element, and `.some(nil)` if it does not exist.
+    func heldElement(at place: [UInt8], of collection: UInt64) -> [UInt8]?? {
+        if let value = elementCache.element(at: place, of: collection) { return .some(value) }
+        if let change = memory.changes.elements[collection]?[place] { return .some(change) }
+        for index in memory.batches.indices {
+            if let change = memory.batches[index].elements[collection]?[place] { return .some(change) }
+        }
+        return holdsWhole(collection) ? .some(nil) : nil
+    }
+
+    /// Nil if the look-up needs the file, or might pass many removed elements.
+    func heldElements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element]? {
+        guard limit > 0, !range.isEmpty else { return [] }
+        if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
+        guard holdsWhole(collection), case let layers = elementLayers(of: collection), Self.areShort(layers) else { return nil }
+        return LayeredElements(layers).elements(in: range, limit: limit) { _, _ in [] }
+    }
+
+    /// Whether the layers are all that there is of the collection, because it was made since the oldest of them.
+    private func holdsWhole(_ collection: UInt64) -> Bool {
+        collection > (memory.batches.isEmpty ? memory.changes.largestIDBefore : memory.batches[memory.batches.count - 1].largestIDBefore)
+    }
+
+    /// Newest first.
+    private func elementLayers(of collection: UInt64) -> [SortedMap] {
+        var layers: [SortedMap] = []
+        if let changes = memory.changes.elements[collection] { layers.append(changes) }
+        for index in memory.batches.indices { if let changes = memory.batches[index].elements[collection] { layers.append(changes) } }
+        return layers
+    }
+
+    private static func areShort(_ layers: [SortedMap]) -> Bool { layers.reduce(0) { $0 + $1.count } <= 128 }
 
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {
         noteElement(at: place, of: collection)
         memory.ends.willPut(place, of: collection)
         memory.changes.put(value, at: place, of: collection)
+        elementCache.put(value, at: place, of: collection)
     }
 
     mutating func removeElement(at place: [UInt8], of collection: UInt64) throws {
         noteElement(at: place, of: collection)
         memory.changes.put(nil, at: place, of: collection)
+        elementCache.put(nil, at: place, of: collection)
         guard let part = memory.ends.removed(place, of: collection) else { return }
         var all = part.all
         let first = try elements(in: all, of: collection, limit: 1).first
@@ -55,7 +105,10 @@ extension OverlaidRows {
         memory.ends.found(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: part)
     }
 
-    mutating func removeElements(of collection: Collection) { memory.changes.removeElements(of: collection) }
+    mutating func removeElements(of collection: Collection) {
+        memory.changes.removeElements(of: collection)
+        elementCache.remove(collection.id)
+    }
 }
 
 extension StoredRow {
@@ -73,6 +126,7 @@ extension StoredRow {
 
 extension HeldRow {
     var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, value) }
+    var state: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
 }
 
 extension Collection.Kind? {

@@ -5,8 +5,8 @@ import ShardState
 /// A table's rows with everything applied: changes in memory, over the rows of the file (ADR 11).
 ///
 /// Below the changes since the last batch is that batch itself. Look-ups use it whether it has been written yet or not, so it does not matter whether
-/// the file's reader sees it. Afterwards its elements serve as a cache, as long as they and the newer ones stay within a limit of bytes. Rows have
-/// a cache of their own, which is asked first.
+/// the file's reader sees it. Afterwards its elements serve as a cache, as long as they and the newer ones stay within a limit of bytes. Rows, and
+/// elements that were read, have caches of their own, which are asked first.
 struct OverlaidRows: Rows {
     /// What is not in the file.
     struct Memory: Sendable {
@@ -17,7 +17,7 @@ struct OverlaidRows: Rows {
         fileprivate(set) var hash: UInt64
         var changes: RowChanges
         /// Newest first. All but the newest are in the file, and have kept only their elements.
-        fileprivate var batches: [RowChanges] = []
+        fileprivate(set) var batches: [RowChanges] = []
         /// All rows were removed not long ago. Everything written since is in memory, and the file may still have what was there before.
         fileprivate(set) var hidesFile = false
         fileprivate(set) var time: UInt64
@@ -38,6 +38,9 @@ struct OverlaidRows: Rows {
     var memory: Memory
     let stored: StoredRows
     private let cache: RowCache
+    let elementCache: ElementCache
+    /// Set while queries and jobs read. Only they fill `elementCache`: the elements that a write reads are mostly those that it replaces.
+    var isAnswering: Bool = false
     /// What has been written or removed since the last `takeChanges`, while changes are tracked.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isFlushNoted = false
@@ -45,16 +48,24 @@ struct OverlaidRows: Rows {
 
     init(_ memory: Memory, over stored: StoredRows, cachedBytesMax: Int) {
         cache = RowCache(bytesMax: cachedBytesMax)
+        elementCache = ElementCache(bytesMax: cachedBytesMax)
         self.memory = memory
         self.stored = stored
+        fitElementCache()
     }
 
     func unmap() throws(SQLiteError) { try stored.unmap() }
 
     func fitCaches(byteCount: Int) throws(SQLiteError) {
         cache.fit(bytesMax: byteCount)
+        fitElementCache()
         // Each batch empties the reader's cache, so more would seldom be filled.
         try stored.fitCache(byteCount: byteCount / 4)
+    }
+
+    /// Elements that were read get what the written batches leave of the share for elements.
+    private func fitElementCache() {
+        elementCache.fit(bytesMax: max(memory.batches.dropFirst().reduce(cache.bytesMax) { $0 - $1.valueBytes }, 0))
     }
 
     var count: UInt64 { memory.count }
@@ -99,9 +110,11 @@ struct OverlaidRows: Rows {
         var byteCount = 0
         let kept = memory.batches.prefix {
             byteCount += $0.valueBytes
-            return byteCount <= cache.bytesMax
+            // At least half of the share is left for `elementCache`.
+            return byteCount <= min(cache.bytesMax, batch.valueBytes + cache.bytesMax / 2)
         }
         memory.batches = Array(memory.batches.prefix(min(max(kept.count, 1), Self.batchesMax)))
+        fitElementCache()
         memory.hidesFile = batch.clearsAllRows
         memory.ends.keep { collection in memory.batches.contains { $0.elements[collection] != nil } }
         return batch
@@ -135,7 +148,7 @@ struct OverlaidRows: Rows {
     }
 
     /// Nil if the key has expired, or has no row.
-    private func existing(_ row: HeldRow?) -> HeldRow? { row.flatMap { isDue($0.keyExpiresAt, at: memory.time) ? nil : $0 } }
+    func existing(_ row: HeldRow?) -> HeldRow? { row.flatMap { isDue($0.keyExpiresAt, at: memory.time) ? nil : $0 } }
 
     /// Between `beginReading` and `endReading` SQLite takes the file's locks only once, and shows the file as it was at the first read.
     func beginReading() { stored.beginReading() }
@@ -155,17 +168,34 @@ struct OverlaidRows: Rows {
         return row
     }
 
+    /// For a key that memory does not know. The cache keeps what the file says, except a string that is long or that no read has asked for.
+    func storedRow(of key: HashedKey) throws(SQLiteError) -> StoredRow? {
+        guard !memory.hidesFile, let (row, valueBytes) = try stored.opened().rowAndLength(of: key.bytes) else {
+            cache.put(nil, at: key)
+            return nil
+        }
+        if row.kind != nil {
+            cache.put(HeldRow(collection: row), at: key)
+        } else if isAnswering, valueBytes <= Self.shortValueBytesMax {
+            _ = try wholeRow(of: key)
+        }
+        return row
+    }
+
+    /// Such a value is on the same page as the rest of its row.
+    private static let shortValueBytesMax: Int = 1024
+
     func length(of key: [UInt8]) throws -> Int? {
         if held(HashedKey(key)) != nil { return try value(of: key)?.count }
         guard !memory.hidesFile, let (length, isString) = try stored.opened().length(of: key, at: memory.time) else { return nil }
-        return isString ? length : try value(of: key)?.count
+        let isKept = isAnswering && length <= Self.shortValueBytesMax
+        return isString && !isKept ? length : try value(of: key)?.count
     }
 
     func state(of key: [UInt8]) throws -> KeyState? {
-        if let row = held(HashedKey(key)) {
-            return existing(row).map { KeyState(modifiedSlot: $0.modifiedSlot, expiresAt: $0.keyExpiresAt, kind: $0.kind) }
-        }
-        guard !memory.hidesFile, let row = try stored.opened().row(of: key), !isDue(row.keyExpiresAt, at: memory.time) else { return nil }
+        let key = HashedKey(key)
+        if let row = held(key) { return existing(row)?.state }
+        guard let row = try storedRow(of: key), !isDue(row.keyExpiresAt, at: memory.time) else { return nil }
         return KeyState(modifiedSlot: row.modifiedSlot, expiresAt: row.keyExpiresAt, kind: row.kind)
     }
 
@@ -236,6 +266,7 @@ struct OverlaidRows: Rows {
         memory.changes = RowChanges(after: memory.largestID, clearsAllRows: true)
         if noted != nil { (noted, isFlushNoted, notedElements) = ([], true, []) }
         cache.removeAll()
+        elementCache.removeAll()
         memory.hidesFile = true
         memory.hash = 0
         memory.count = 0
@@ -262,13 +293,6 @@ struct OverlaidRows: Rows {
         if memory.hidesFile { return (nil, nil) }
         let row = try stored.opened().row(of: key.bytes)
         return (row, row?.id)
-    }
-
-    /// Newest first. They are all that there is of a collection that was made since.
-    func elementLayers(of collection: UInt64) -> (layers: [SortedMap], isWhole: Bool) {
-        var layers = memory.changes.elements[collection].map { [$0] } ?? []
-        for batch in memory.batches { if let changes = batch.elements[collection] { layers.append(changes) } }
-        return (layers, collection > (memory.batches.last ?? memory.changes).largestIDBefore)
     }
 
     /// What was written since all rows were last removed, or all that is in memory. Newest first.
@@ -315,6 +339,14 @@ struct OverlaidRows: Rows {
     private func isStanding(_ row: (id: UInt64, key: [UInt8])) -> Bool {
         guard let current = held(HashedKey(row.key)) else { return true }
         return current?.id == row.id
+    }
+}
+
+extension HeldRow {
+    fileprivate init(collection row: StoredRow) {
+        self.init(
+            id: row.id, value: row.header, kind: row.kind, createdSlot: row.createdSlot, modifiedSlot: row.modifiedSlot,
+            expiresAt: row.expiresAt, checksum: row.checksum)
     }
 }
 

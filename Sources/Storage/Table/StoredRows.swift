@@ -101,7 +101,7 @@ final class RowReader {
         end = try connection.prepare("COMMIT")
         selectRow = try connection.prepare(
             """
-            SELECT id, created_slot, checksum, modified_slot, expires_at, kind, CASE kind WHEN 0 THEN NULL ELSE value END
+            SELECT id, created_slot, checksum, modified_slot, expires_at, kind, CASE kind WHEN 0 THEN NULL ELSE value END, length(value)
             FROM key_values
             WHERE key = ?1
             """)
@@ -132,13 +132,16 @@ final class RowReader {
         else { throw .damagedRow(id: 1, of: "state") }
     }
 
-    func row(of key: [UInt8]) throws(SQLiteError) -> StoredRow? {
+    func row(of key: [UInt8]) throws(SQLiteError) -> StoredRow? { try rowAndLength(of: key)?.row }
+
+    func rowAndLength(of key: [UInt8]) throws(SQLiteError) -> (row: StoredRow, valueBytes: Int)? {
         try selectRow.binding(key, at: 1) { () throws(SQLiteError) in
             guard try selectRow.step() else { return nil }
-            return StoredRow(
+            let row = StoredRow(
                 id: selectRow.unsigned(0), createdSlot: selectRow.unsigned(1), modifiedSlot: selectRow.unsigned(3),
                 expiresAt: selectRow.optional(4), checksum: selectRow.unsigned(2), kind: Collection.Kind(column: selectRow.integer(5)),
                 header: selectRow.bytes(6))
+            return (row, Int(selectRow.integer(7)))
         }
     }
 

@@ -1,3 +1,4 @@
+package import Commands
 package import Paxos
 package import Replica
 import SQLite
@@ -48,7 +49,7 @@ package final class TableStore: TablePort, Sendable {
     package func apply(_ entries: [SlottedEntry]) {
         // An election alone must not give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
-        guard !entries.isEmpty, !runInline(.apply(entries), count: entries.count) else { return }
+        guard !entries.isEmpty, !applyInline(entries) else { return }
         executor.enqueue { [self] in take([.apply(entries)]) }
     }
 
@@ -58,8 +59,19 @@ package final class TableStore: TablePort, Sendable {
 
     package func read(_ queries: [Query], at time: ReadTime) {
         noteUse()
-        guard !queries.isEmpty, !runInline(.read(queries, time), count: queries.count) else { return }
+        guard !queries.isEmpty, !readInline(queries, at: time) else { return }
         executor.enqueue { [self] in take([.read(queries, time)]) }
+    }
+
+    package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? {
+        var answer: Outcome?
+        let isAnswered = executor.readIfIdle {
+            answer = table.ifAvailable { $0.briefAnswer(query, at: time) }
+            return answer != nil
+        }
+        // Last, since it may enqueue a review.
+        if isAnswered { noteUse() }
+        return answer
     }
 
     package func run(_ job: any TableJob) {
@@ -67,14 +79,32 @@ package final class TableStore: TablePort, Sendable {
         executor.enqueue { [self] in take([.job(job)]) }
     }
 
-    /// Does brief work on the caller's thread if no other work waits. Two thread switches would take longer.
-    private func runInline(_ work: TableWork, count: Int) -> Bool {
-        guard count <= AppliedTable.briefCountMax else { return false }
+    /// Answers on the caller's thread if all queries are brief, and no other work waits.
+    private func readInline(_ queries: [Query], at time: ReadTime) -> Bool {
+        guard queries.count <= AppliedTable.briefCountMax else { return false }
+        return executor.readIfIdle {
+            let answers = table.ifAvailable { table -> [Outcome]? in
+                var answers: [Outcome] = []
+                answers.reserveCapacity(queries.count)
+                for query in queries {
+                    guard let answer = table.briefAnswer(query, at: time) else { return nil }
+                    answers.append(answer)
+                }
+                return answers
+            }
+            if let answers { handlers.completed(.answers(answers)) }
+            return answers != nil
+        }
+    }
+
+    /// Applies brief entries on the caller's thread if no other work waits. Two thread switches would take longer.
+    private func applyInline(_ entries: [SlottedEntry]) -> Bool {
+        guard entries.count <= AppliedTable.briefCountMax else { return false }
         return executor.runIfIdle {
             let after = table.perform { (table) throws(StorageError) -> TableFollowUp? in
-                guard table.isBrief(work) else { return nil }
+                guard table.isBrief(entries) else { return nil }
                 var after = TableFollowUp()
-                try perform([work], &table, &after)
+                try perform([.apply(entries)], &table, &after)
                 // Taking a batch frees the one before, which is not brief.
                 if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in takeBacklog() } } }
                 after.needsInterval = table.beginsInterval()

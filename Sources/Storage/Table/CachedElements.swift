@@ -1,0 +1,103 @@
+import Rows
+
+/// The current elements of one collection in some ranges of subkeys. Within such a range, an element that is not here does not exist.
+final class CachedElements {
+    let collection: UInt64
+    /// The lower bound of each range, by its upper bound. Ranges neither overlap nor touch.
+    private var ranges: SortedMap = SortedMap()
+    private var elements: SortedMap = SortedMap()
+    /// The next eviction takes from the first range that ends here or later.
+    private var hand: Bytes = []
+    private(set) var byteCount: Int = emptyBytes
+    var isUsed: Bool = false
+    /// Its index in the clock of `ElementCache`.
+    var index: Int
+
+    /// What the maps and the allocator take for a collection, and for each element or range.
+    private static let emptyBytes: Int = 768
+    private static let entryBytes: Int = 128
+    private static let evictedAtOnceMax: Int = 64
+
+    init(of collection: UInt64, index: Int) { (self.collection, self.index) = (collection, index) }
+
+    static func byteCount(_ key: Bytes, _ value: Bytes) -> Int { entryBytes + key.count + value.count }
+
+    var isEmpty: Bool { ranges.count == 0 }
+
+    /// Nil for a cache miss, and `.some(nil)` if the element is known not to exist.
+    func element(at subkey: Bytes) -> Bytes?? { range(around: subkey) == nil ? nil : .some(elements[subkey] ?? nil) }
+
+    /// Nil for a cache miss. A range that is cached only in part will do if that part has `limit` elements.
+    func elements(in wanted: ElementRange, limit: Int) -> [Element]? {
+        guard let known = wanted.isReversed ? range(below: wanted.upper) : range(around: wanted.lower) else { return nil }
+        let isWhole = wanted.isReversed ? !wanted.lower.precedes(known.lower) : !known.upper.precedes(wanted.upper)
+        if isWhole { return elements.elements(in: wanted, limit: limit) }
+        var part = wanted
+        if wanted.isReversed { part.lower = known.lower } else { part.upper = known.upper }
+        let found = elements.elements(in: part, limit: limit)
+        return found.count == limit ? found : nil
+    }
+
+    /// `found` are all elements of the range.
+    func add(_ found: [Element], in range: ElementRange) {
+        var joined = range
+        while let next = self.range(at: ranges.position(notBelow: range.lower)), !range.upper.precedes(next.lower) {
+            if next.lower.precedes(joined.lower) { joined.lower = next.lower }
+            if joined.upper.precedes(next.upper) { joined.upper = next.upper }
+            remove(next)
+        }
+        insert(joined)
+        for element in found { set(element.value, at: element.subkey) }
+    }
+
+    /// Follows a write. Nil removes the element.
+    func put(_ value: Bytes?, at subkey: Bytes) {
+        guard let known = range(around: subkey) else { return }
+        set(value, at: subkey)
+        // A queue would leave such a range behind for each element that has passed through it.
+        if value == nil, known.lower == subkey, known.upper == subkey + [0] { remove(known) }
+    }
+
+    /// Forgets the beginning of a range, or all of a short one.
+    func evictSome() {
+        guard let known = range(at: ranges.position(notBelow: hand)) ?? range(at: ranges.position(notBelow: [])) else { return }
+        let evicted = elements.elements(in: known, limit: Self.evictedAtOnceMax)
+        for element in evicted { set(nil, at: element.subkey) }
+        remove(known)
+        hand = known.upper
+        guard evicted.count == Self.evictedAtOnceMax, let last = evicted.last else { return }
+        let rest = known.following(last.subkey)
+        if !rest.isEmpty { insert(rest) }
+    }
+
+    private func range(at position: SortedMap.Position) -> ElementRange? {
+        ranges.entry(at: position).map { ElementRange(from: $0.value ?? [], to: $0.key) }
+    }
+
+    private func range(around subkey: Bytes) -> ElementRange? {
+        // Ranges don't touch, so none begins where this one ends.
+        guard let next = range(at: ranges.position(notBelow: subkey)), subkey.precedes(next.upper) else { return nil }
+        return subkey.precedes(next.lower) ? nil : next
+    }
+
+    /// The range with the subkeys just below `bound`.
+    private func range(below bound: Bytes) -> ElementRange? {
+        range(at: ranges.position(notBelow: bound)).flatMap { $0.lower.precedes(bound) ? $0 : nil }
+    }
+
+    private func insert(_ range: ElementRange) {
+        ranges.update(range.lower, for: range.upper)
+        byteCount += Self.byteCount(range.upper, range.lower)
+    }
+
+    private func remove(_ range: ElementRange) {
+        ranges.removeValue(for: range.upper)
+        byteCount -= Self.byteCount(range.upper, range.lower)
+    }
+
+    private func set(_ value: Bytes?, at subkey: Bytes) {
+        let earlier = value == nil ? elements.removeValue(for: subkey) : elements.update(value, for: subkey)
+        if let earlier, let earlier { byteCount -= Self.byteCount(subkey, earlier) }
+        if let value { byteCount += Self.byteCount(subkey, value) }
+    }
+}

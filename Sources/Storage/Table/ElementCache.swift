@@ -1,0 +1,103 @@
+import Rows
+
+/// The ranges of elements that were read lately. The cache is write-through, so a cache hit needs no other look-up.
+///
+/// It evicts by the clock algorithm over collections, and takes a large collection apart in small steps.
+final class ElementCache {
+    private var byCollection: [UInt64: CachedElements] = [:]
+    private var clock: [CachedElements] = []
+    private var hand: Int = 0
+    private var byteCount: Int = 0
+    private var bytesMax: Int
+
+    /// A longer page belongs to a long scan, whose pages grow.
+    private static let pageCountMax: Int = 512
+
+    init(bytesMax: Int) { self.bytesMax = bytesMax }
+
+    /// One page or one written value must not evict much.
+    private var pageBytesMax: Int { min(bytesMax / 4, 1 << 20) }
+
+    /// Nil for a cache miss, and `.some(nil)` if the element is known not to exist.
+    func element(at subkey: Bytes, of collection: UInt64) -> Bytes?? {
+        guard let cached = byCollection[collection], let value = cached.element(at: subkey) else { return nil }
+        cached.isUsed = true
+        return .some(value)
+    }
+
+    /// Nil for a cache miss.
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element]? {
+        guard let cached = byCollection[collection], let found = cached.elements(in: range, limit: limit) else { return nil }
+        cached.isUsed = true
+        return found
+    }
+
+    /// `found` are the first elements of a range that is not empty, at most `limit`.
+    func add(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
+        guard found.count <= Self.pageCountMax else { return }
+        let pageBytes = found.reduce(CachedElements.byteCount(range.lower, range.upper)) {
+            $0 + CachedElements.byteCount($1.subkey, $1.value)
+        }
+        guard pageBytes <= pageBytesMax else { return }
+        // More elements may follow a full page.
+        let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
+        change(byCollection[collection] ?? insert(collection)) { $0.add(found, in: known) }
+    }
+
+    /// Follows a write. Nil removes the element.
+    func put(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
+        guard let cached = byCollection[collection] else { return }
+        if let value, value.count > pageBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
+        change(cached) { $0.put(value, at: subkey) }
+    }
+
+    func remove(_ collection: UInt64) { if let cached = byCollection[collection] { remove(cached) } }
+
+    func removeAll() { (byCollection, clock, byteCount) = ([:], [], 0) }
+
+    func fit(bytesMax: Int) {
+        self.bytesMax = bytesMax
+        // The dictionary itself never shrinks.
+        if byteCount / 16 > bytesMax { removeAll() }
+        while byteCount > bytesMax { moveHand() }
+    }
+
+    private func change(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
+        measure(cached, body)
+        // A collection with half of the cache makes its own room, so that a scan in short pages leaves the other half alone.
+        while byteCount > bytesMax, !cached.isEmpty, cached.byteCount > bytesMax / 2 { measure(cached) { $0.evictSome() } }
+        while byteCount > bytesMax { moveHand() }
+    }
+
+    private func measure(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
+        byteCount -= cached.byteCount
+        body(cached)
+        byteCount += cached.byteCount
+        if cached.isEmpty { remove(cached) }
+    }
+
+    private func insert(_ collection: UInt64) -> CachedElements {
+        let cached = CachedElements(of: collection, index: clock.count)
+        byCollection[collection] = cached
+        clock.append(cached)
+        byteCount += cached.byteCount
+        return cached
+    }
+
+    private func remove(_ cached: CachedElements) {
+        clock[clock.count - 1].index = cached.index
+        clock.swapAt(cached.index, clock.count - 1)
+        clock.removeLast()
+        byCollection[cached.collection] = nil
+        byteCount -= cached.byteCount
+    }
+
+    /// The hand stays at an unused collection until nothing of it is left.
+    private func moveHand() {
+        hand %= clock.count
+        let cached = clock[hand]
+        if !cached.isUsed { measure(cached) { $0.evictSome() } }
+        if cached.isUsed || cached.isEmpty { hand += 1 }
+        cached.isUsed = false
+    }
+}
