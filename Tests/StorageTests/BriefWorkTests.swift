@@ -98,8 +98,9 @@ import Testing
 
     @Test func cachedRangesJoinAndFollowWrites() throws {
         let table = try open(requests: Self.collections)
-        for range in ["10 20", "30 40", "15 35"] { #expect(!isAnsweredAtOnce("ZRANGEBYSCORE ranking \(range)", by: table)) }
-        #expect(isAnsweredAtOnce("ZRANGEBYSCORE ranking 12 38", by: table))
+        for range in ["10 20", "150 160", "70 155"] { #expect(!isAnsweredAtOnce("ZRANGEBYSCORE ranking \(range)", by: table)) }
+        #expect(isAnsweredAtOnce("ZRANGEBYSCORE ranking 12 30", by: table), "the table has read ahead")
+        #expect(isAnsweredAtOnce("ZRANGEBYSCORE ranking 80 170", by: table))
         let query = Query.request("ZRANGEBYSCORE ranking 20 21")
         table.apply([entry(104, .request("ZADD ranking 20.5 m21"))])
         #expect(table.answerAtOnce(query, at: ReadTime()) == nil, "the entry comes first")

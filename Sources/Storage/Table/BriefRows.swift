@@ -7,7 +7,7 @@ import Rows
 struct BriefRows: ReadableRows {
     private struct NotBrief: Error {}
 
-    fileprivate let rows: UnsafePointer<OverlaidRows>
+    fileprivate let rows: UnsafeMutablePointer<OverlaidRows>
     /// How many more bytes the read may look at.
     fileprivate let budget: UnsafeMutablePointer<Int>
     let time: UInt64
@@ -42,7 +42,7 @@ struct BriefRows: ReadableRows {
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        guard let value = rows.pointee.heldElement(at: subkey, of: collection) else { throw NotBrief() }
+        guard let value = rows.pointee.lend({ $0.heldElement(at: subkey, of: collection) }) else { throw NotBrief() }
         try spend(Self.lookUpBytes + subkey.count + (value?.count ?? 0))
         return value
     }
@@ -50,7 +50,7 @@ struct BriefRows: ReadableRows {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         // A page that this cuts short exceeds the budget.
         let limit = min(limit, budget.pointee / Self.lookUpBytes + 1)
-        guard let found = rows.pointee.heldElements(in: range, of: collection, limit: limit) else { throw NotBrief() }
+        guard let found = rows.pointee.lend({ $0.heldElements(in: range, of: collection, limit: limit) }) else { throw NotBrief() }
         try spend(found.reduce(Self.lookUpBytes) { $0 + Self.lookUpBytes + $1.subkey.count + $1.value.count })
         return found
     }
@@ -63,7 +63,7 @@ struct BriefRows: ReadableRows {
 
     private func row(of key: Key) throws -> HeldRow? {
         try spend(Self.lookUpBytes + key.count)
-        guard let row = rows.pointee.settledRow(of: key, until: time) else { throw NotBrief() }
+        guard let row = rows.pointee.lend({ $0.settledRow(of: key, until: time) }) else { throw NotBrief() }
         return row
     }
 
@@ -78,10 +78,13 @@ extension OverlaidRows {
     mutating func briefly<Answer>(at time: UInt64, _ read: (BriefRows) throws -> Answer) -> Answer? {
         let time = time <= memory.time || isNothingExpired(at: time) ? memory.time : time
         var budget = BriefRows.bytesMax
-        return withUnsafePointer(to: &self) { rows in
+        return withUnsafeMutablePointer(to: &self) { rows in
             withUnsafeMutablePointer(to: &budget) { try? read(BriefRows(rows: rows, budget: $0, time: time)) }
         }
     }
+
+    /// The compiler copies a pointer's value for a call that does not mutate it.
+    @inline(never) fileprivate mutating func lend<Value>(_ body: (inout OverlaidRows) -> Value) -> Value { body(&self) }
 
     /// Nil if memory knows nothing of the key, or if the key or one of its fields may expire after the log's time and by `time`. `.some(nil)` if
     /// the key does not exist.

@@ -12,6 +12,9 @@ final class ElementCache {
 
     /// A longer page belongs to a long scan, whose pages grow.
     private static let pageCountMax: Int = 512
+    /// How many elements are read ahead, and the size of those for which that is done.
+    static let aheadCount: Int = 64
+    private static let shortElementBytesMax: Int = 128
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
@@ -42,6 +45,17 @@ final class ElementCache {
         // More elements may follow a full page.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
         change(byCollection[collection] ?? insert(collection)) { $0.add(found, in: known) }
+    }
+
+    /// The subkeys after a range whose elements are `found`, if they are worth reading too. Short ranges at random places would need many cache
+    /// misses to cover a collection. A cache that is nearly full would only evict for them.
+    func rangeAhead(of range: ElementRange, _ found: [Element]) -> ElementRange? {
+        guard byteCount < bytesMax / 4 * 3, let last = found.last, last.subkey.count + last.value.count <= Self.shortElementBytesMax,
+            let tag = last.subkey.first, tag < .max
+        else { return nil }
+        let ahead =
+            range.isReversed ? ElementRange(from: [tag], to: range.lower, isReversed: true) : ElementRange(from: range.upper, to: [tag + 1])
+        return ahead.isEmpty ? nil : ahead
     }
 
     /// Follows a write. Nil removes the element.

@@ -45,12 +45,21 @@ extension OverlaidRows {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         guard limit > 0, !range.isEmpty else { return [] }
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
-        let (layers, isWhole) = (elementLayers(of: collection), holdsWhole(collection))
-        let found = try LayeredElements(layers).elements(in: memory.ends.narrowed(range, of: collection), limit: limit) { range, limit in
-            isWhole ? [] : try stored.opened().elements(in: range, of: collection, limit: limit)
+        let layers = elementLayers(of: collection)
+        let found = try elements(in: range, of: collection, layers, limit: limit)
+        guard isAnswering, !holdsWhole(collection) || !Self.areShort(layers) else { return found }
+        elementCache.add(found, in: range, of: collection, limit: limit)
+        if found.count < limit, let ahead = elementCache.rangeAhead(of: range, found) {
+            let limit = ElementCache.aheadCount
+            elementCache.add(try elements(in: ahead, of: collection, layers, limit: limit), in: ahead, of: collection, limit: limit)
         }
-        if isAnswering, !isWhole || !Self.areShort(layers) { elementCache.add(found, in: range, of: collection, limit: limit) }
         return found
+    }
+
+    private func elements(in range: ElementRange, of collection: UInt64, _ layers: [SortedMap], limit: Int) throws -> [Element] {
+        try LayeredElements(layers).elements(in: memory.ends.narrowed(range, of: collection), limit: limit) { range, limit in
+            holdsWhole(collection) ? [] : try stored.opened().elements(in: range, of: collection, limit: limit)
+        }
     }
 
     /// Nil if only the file knows the element, and `.some(nil)` if it does not exist.

@@ -122,11 +122,9 @@ struct OverlaidRows: Rows {
 
     /// What the written batch has removed is not in the file any more. So it needs no mention, once older batches don't have it either.
     private mutating func forgetRemovedElements() {
-        guard let written = memory.batches.first else { return }
-        for (collection, changes) in written.elements {
-            for entry in changes.entries where entry.value == nil {
-                for index in memory.batches.indices { memory.batches[index].forgetElement(at: entry.key, of: collection) }
-            }
+        guard !memory.batches.isEmpty else { return }
+        for (collection, places) in memory.batches[0].removedElements {
+            for index in memory.batches.indices { memory.batches[index].forgetElements(at: places, of: collection) }
         }
     }
 

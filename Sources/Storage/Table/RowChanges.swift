@@ -70,10 +70,20 @@ struct RowChanges: Sendable {
         elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count : 0)
     }
 
-    /// The element is looked for elsewhere.
-    mutating func forgetElement(at place: [UInt8], of collection: UInt64) {
-        guard let earlier = elements[collection]?.removeValue(for: place) else { return }
-        elementBytes -= (earlier?.count ?? 0) + place.count
+    /// The places of the elements that are gone, by collection.
+    var removedElements: [UInt64: [Bytes]] {
+        elements.compactMapValues { changes in
+            let places = changes.entries.compactMap { $0.value == nil ? $0.key : nil }
+            return places.isEmpty ? nil : places
+        }
+    }
+
+    /// The elements are looked for elsewhere.
+    mutating func forgetElements(at places: [Bytes], of collection: UInt64) {
+        guard let index = elements.index(forKey: collection) else { return }
+        for place in places {
+            if let earlier = elements.values[index].removeValue(for: place) { elementBytes -= (earlier?.count ?? 0) + place.count }
+        }
     }
 
     mutating func removeElements(of collection: Collection) {
