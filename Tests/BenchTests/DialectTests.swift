@@ -13,17 +13,13 @@ struct DialectTests {
         #expect(written(redis, .get, "a1", "") == "*2\r\n$3\r\nGET\r\n$2\r\na1\r\n")
     }
 
-    @Test("WAIT follows each SET, so it has two replies")
-    func wait() {
-        let waiting = Dialect.redis(RedisDialect(waitFor: 1))
-        #expect(written(waiting, .set, "a", "").hasSuffix("$0\r\n\r\n*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n"))
-    }
-
     @Test(
         "Each kind of reply is told apart, and ends where it ends",
         arguments: [
             ("+OK\r\n", Response.done), (":12\r\n", .integer(12)), (":-3\r\n", .integer(-3)), ("$-1\r\n", .absent), ("_\r\n", .absent),
             ("$3\r\na\r\n\r\n", .value(4..<7)), ("$0\r\n\r\n", .value(4..<4)),
+            ("*0\r\n", .strings(0)), ("*2\r\n$1\r\n*\r\n$0\r\n\r\n", .strings(2)), ("*2\r\n:1\r\n:2\r\n", .pair(1, 2)),
+            ("*2\r\n$1\r\na\r\n-ERR b\r\n", .failure(.init(code: "WRONGREPLY", isIndefinite: true))),
             ("-BUSY too many\r\n", .failure(.init(code: "BUSY", isIndefinite: false))),
             ("-INDETERMINATE no answer\r\n", .failure(.init(code: "INDETERMINATE", isIndefinite: true))),
         ])
@@ -38,6 +34,7 @@ struct DialectTests {
     func malformed() {
         #expect(throws: MalformedReply.self) { try read(redis, "HTTP/1.1 400 Bad Request\r\n") }
         #expect(throws: MalformedReply.self) { try read(redis, ":12x\r\n") }
+        #expect(throws: MalformedReply.self) { try read(redis, "*1\r\n*0\r\n") }
         #expect(throws: MalformedReply.self) { try read(etcd, "+OK\r\n\r\n") }
     }
 

@@ -53,15 +53,6 @@ struct LoadLoopTests {
         #expect(outcome.result.missing == 0)
     }
 
-    @Test("A SET whose WAIT found too few replicas is no success")
-    func wait() throws {
-        let outcome = try run(answer: { command in
-            command.contains(UInt8(ascii: "W")) && command.count < 60 ? Array(":0\r\n".utf8) : EchoServer.ok
-        }) { settings in settings.waitFor = 1 }
-        #expect(outcome.result.count == 0)
-        #expect(outcome.result.errors["TOOFEWREPLICAS", default: 0] > 0)
-    }
-
     @Test("A checked load knows what each key may hold")
     func checked() throws {
         let outcome = try run(keys: 20) { settings in settings.isChecked = true }

@@ -9,8 +9,15 @@ final class LoadConnection {
         var intended: UInt64
         var sent: UInt64
         var operation: OperationSource.Next
-        var repliesLeft: Int
+        /// Set on the last operation of a batch. Without batches, each operation is a batch of one.
+        var batchEnd: BatchEnd?
         var failure: Response.Failure?
+    }
+
+    /// The reply that completes a batch.
+    enum BatchEnd {
+        case ownReply
+        case replicaWait
     }
 
     enum State {
@@ -27,6 +34,8 @@ final class LoadConnection {
     var input = ByteQueue(capacity: 16_384)
     /// The operations that wait for replies, oldest first.
     var pending: Deque<Pending>
+    /// The number of pending operations that have their own reply, and wait for the end of their batch.
+    var answered: Int = 0
     private let pipeline: Int
     /// Outstanding replies to the greeting. They arrive before all others.
     var greetingLeft = 0

@@ -6,6 +6,7 @@ extension LoadLoop {
     func offer(_ connection: LoadConnection, _ now: UInt64) {
         guard isIssuing, connection.state == .open, !connection.isPaused else { return }
         guard schedule == nil else { return becomeIdle(connection) }
+        guard !settings.isBatched else { return issueBatch(connection, now) }
         while !connection.isFull, issue(connection, intended: now, now) {}
     }
 
@@ -13,29 +14,59 @@ extension LoadLoop {
     func issue(_ connection: LoadConnection, intended: UInt64, _ now: UInt64) -> Bool {
         guard let next = source.next(of: connection.index) else { return false }
         send(next, connection, intended: intended, now)
+        endBatch(connection, hasWrite: next.request == .set)
         return true
+    }
+
+    private func issueBatch(_ connection: LoadConnection, _ now: UInt64) {
+        guard connection.pending.isEmpty else { return }
+        while !connection.isFull, let next = source.next(of: connection.index) { send(next, connection, intended: now, now) }
+        if !connection.pending.isEmpty { endBatch(connection, hasWrite: connection.pending.contains { $0.operation.request == .set }) }
     }
 
     private func send(_ next: OperationSource.Next, _ connection: LoadConnection, intended: UInt64, _ now: UInt64) {
         source.write(next, dialect, into: &connection.output)
-        connection.pending.append(
-            LoadConnection.Pending(intended: intended, sent: now, operation: next, repliesLeft: dialect.replyCount(next.request)))
+        connection.pending.append(LoadConnection.Pending(intended: intended, sent: now, operation: next))
+    }
+
+    private func endBatch(_ connection: LoadConnection, hasWrite: Bool) {
+        let waits: Bool = hasWrite && replicaWait != nil
+        if waits { connection.output.append(replicaWaitRequest) }
+        connection.pending[connection.pending.count - 1].batchEnd = waits ? .replicaWait : .ownReply
     }
 
     func take(_ reply: Response, _ connection: LoadConnection, _ now: UInt64) {
-        let isRead = connection.pending[0].operation.request == .get
-        switch reply {
-        case .failure(let failure):
-            if connection.pending[0].failure == nil { connection.pending[0].failure = failure }
-        case .integer(let count) where !isRead && count < settings.waitFor:
-            let failure = Response.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
-            if connection.pending[0].failure == nil { connection.pending[0].failure = failure }
-        case .done, .absent: if isRead { recorder.miss(at: now) }
-        case .integer, .value: break
+        let index: Int = connection.answered
+        if index > 0, connection.pending[index - 1].batchEnd == .replicaWait {
+            return finishBatch(connection, waitFailure: replicaWait?.failure(in: reply), now)
         }
-        connection.pending[0].repliesLeft -= 1
-        guard connection.pending[0].repliesLeft == 0 else { return }
-        finish(connection.pending.removeFirst(), connection, now)
+        connection.pending[index].failure = check(reply, to: connection.pending[index].operation, now)
+        connection.answered += 1
+        if connection.pending[index].batchEnd == .ownReply { finishBatch(connection, waitFailure: nil, now) }
+    }
+
+    private func check(_ reply: Response, to operation: OperationSource.Next, _ now: UInt64) -> Response.Failure? {
+        if case .failure(let failure) = reply { return failure }
+        let isRead: Bool = operation.request == .get
+        if let expected: ExpectedReply = settings.command?.reply ?? (settings.checksReplies ? (isRead ? .value : .done) : nil) {
+            return expected.matches(reply, key: operation.key, settings) ? nil : .wrongReply
+        }
+        switch reply {
+        case .done, .absent: if isRead { recorder.miss(at: now) }
+        case .strings, .pair: return .wrongReply
+        case .integer, .value, .failure: break
+        }
+        return nil
+    }
+
+    private func finishBatch(_ connection: LoadConnection, waitFailure: Response.Failure?, _ now: UInt64) {
+        let count: Int = connection.answered
+        connection.answered = 0
+        for _ in 0..<count {
+            var pending: LoadConnection.Pending = connection.pending.removeFirst()
+            if pending.failure == nil, pending.operation.request == .set { pending.failure = waitFailure }
+            finish(pending, connection, now)
+        }
     }
 
     func finish(_ pending: LoadConnection.Pending, _ connection: LoadConnection, _ now: UInt64) {
@@ -43,12 +74,17 @@ extension LoadLoop {
         if let failure = pending.failure {
             source.failed(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
             recorder.fail(failure.code, at: now)
+            // A fill repeats what fails, so it would never end with a command that the server does not have.
+            if settings.isFill, settings.command != nil, failure.code == "ERR" || failure == .wrongReply {
+                self.failure = BenchFailure("\(settings.endpoints[connection.endpoint]) refuses the fill: \(failure.code)")
+            }
             // An open loop continues at its rate after an error.
             if schedule == nil { pause(connection, now) }
         } else if operation.kind == .readModifyWrite, operation.request == .get {
             // The latency of the second half counts from the start of the first.
             operation.request = .set
-            return send(operation, connection, intended: pending.intended, now)
+            send(operation, connection, intended: pending.intended, now)
+            return endBatch(connection, hasWrite: true)
         } else {
             source.succeeded(operation.key, operation.number)
             recorder.succeed(operation.kind, intended: pending.intended, at: now)

@@ -6,6 +6,8 @@ import Glibc
 package final class LoadLoop {
     let settings: LoadSettings
     let dialect: Dialect
+    let replicaWait: ReplicaWait?
+    let replicaWaitRequest: [UInt8]
     private let addresses: [SocketAddress]
     private let control: LoadControl
     private let progress: (LoadResult.Point) -> Void
@@ -21,7 +23,7 @@ package final class LoadLoop {
     private var paused: Deque<(connection: LoadConnection, until: UInt64)> = []
     private var dirty: [LoadConnection] = []
     private(set) var isIssuing = true
-    private var failure: BenchFailure?
+    var failure: BenchFailure?
     private var nextSweep: UInt64 = 0
     private var cpuAtStart: UInt64?
     private var cpuUsed: UInt64 = 0
@@ -36,6 +38,8 @@ package final class LoadLoop {
         self.control = control
         self.progress = progress
         dialect = settings.dialect
+        replicaWait = settings.peer == .redis ? ReplicaWait(replicas: settings.waitFor, isSynced: settings.waitsForSync) : nil
+        replicaWaitRequest = replicaWait.map { Reply.request($0.words) } ?? []
         addresses = try settings.endpoints.map { endpoint throws(BenchFailure) in try endpoint.resolved() }
         poller = try Poller()
         source = OperationSource(settings)
@@ -189,6 +193,7 @@ package final class LoadLoop {
 
     /// Fails all pending operations, since they will get no replies.
     private func abandon(_ connection: LoadConnection, _ code: String, _ now: UInt64) {
+        connection.answered = 0
         while !connection.pending.isEmpty {
             var pending = connection.pending.removeFirst()
             pending.failure = Response.Failure(code: code, isIndefinite: true)

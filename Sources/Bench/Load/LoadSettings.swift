@@ -17,8 +17,17 @@ package struct LoadSettings: Sendable {
     package var keys: KeySpace
     package var valueSize = 256
     package var mix: Mix = .set
+    /// If set, it replaces SET and GET. The mix still says whether it writes.
+    package var command: CommandTemplate?
+    /// Whether a SET must be answered with OK, and a GET with a value of `valueSize` bytes. Replies to `command` are always checked.
+    package var checksReplies: Bool = false
+    /// Whether a client sends its whole pipeline at once, and the next one after the last reply. It waits for replicas once per batch.
+    package var isBatched: Bool = false
     package var isReadOnly = false
+    /// The number of replicas that each write waits for.
     package var waitFor = 0
+    /// Whether it waits with `WAITAOF` instead of `WAIT`.
+    package var waitsForSync: Bool = false
     /// In seconds. Operations during this time are not measured.
     package var warmUp = 1.0
     package var seconds = 10.0
@@ -50,6 +59,8 @@ package struct LoadSettings: Sendable {
         try require(seconds > 0 && warmUp >= 0 && timeout > 0, "seconds and timeout: above 0")
         try require(peer == .redis || pipeline == 1, "etcd's gateway takes one request at a time on a connection")
         try require(!isChecked || (pipeline == 1 && keys.count >= clients), "a checked load has one write under way for each client")
+        try require(peer == .redis || command == nil, "etcd's gateway takes no Redis commands")
+        try require(!isBatched || (rate == nil && !mix.modifies), "batches need a closed loop without read-modify-writes")
         return self
     }
 
@@ -71,7 +82,7 @@ package struct LoadSettings: Sendable {
 
     var dialect: Dialect {
         switch peer {
-        case .redis: .redis(RedisDialect(isReadOnly: isReadOnly, waitFor: waitFor))
+        case .redis: .redis(RedisDialect(isReadOnly: isReadOnly))
         case .etcd: .etcd(EtcdDialect(endpoints[0].description))
         }
     }

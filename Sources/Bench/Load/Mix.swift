@@ -10,9 +10,10 @@ package struct Mix: Hashable, Sendable, CustomStringConvertible {
 
     package static let set = Mix("set", reads: 0)
     package static let get = Mix("get", reads: 100)
+    static let mostlyReads: Mix = Mix("ycsb-b", reads: 95)
 
     private static let named = [
-        set, get, Mix("ycsb-a", reads: 50), Mix("ycsb-b", reads: 95), Mix("ycsb-c", reads: 100), Mix("ycsb-f", reads: 50, modifies: true),
+        set, get, Mix("ycsb-a", reads: 50), mostlyReads, Mix("ycsb-c", reads: 100), Mix("ycsb-f", reads: 50, modifies: true),
     ]
 
     private init(_ name: String, reads: Double, modifies: Bool = false) {

@@ -55,6 +55,7 @@ struct OperationSource {
     }
 
     mutating func write(_ next: Next, _ dialect: Dialect, into queue: inout ByteQueue) {
+        if let command = settings.command { return write(command, key: next.key, into: &queue) }
         let start = next.request == .set ? random.number(below: Self.valueStarts) : 0
         let (keys, size) = (keys, settings.valueSize)
         if settings.isChecked { stamp(next.number, at: start) }
@@ -64,6 +65,32 @@ struct OperationSource {
                 let value = UnsafeBufferPointer(rebasing: values[start..<start + size])
                 dialect.write(next.request, key: UnsafeBufferPointer(key), value: value, into: &queue)
             }
+        }
+    }
+
+    private mutating func write(_ command: CommandTemplate, key: Int, into queue: inout ByteQueue) {
+        queue.append(text: "*")
+        queue.append(decimal: command.words.count)
+        queue.append(text: "\r\n")
+        for word in command.words {
+            switch word {
+            case .text(let bytes): bytes.withUnsafeBufferPointer { queue.append(bulk: $0) }
+            case .key(let suffix): write(key: key, suffix: suffix, into: &queue)
+            case .sharedKey(let suffix): write(key: 0, suffix: suffix, into: &queue)
+            case .number(let offset):
+                var digits: String = String(key + offset)
+                digits.withUTF8 { queue.append(bulk: $0) }
+            case .value:
+                let start: Int = random.number(below: Self.valueStarts)
+                valueBytes[start..<start + settings.valueSize].withUnsafeBufferPointer { queue.append(bulk: $0) }
+            }
+        }
+    }
+
+    private mutating func write(key: Int, suffix: [UInt8], into queue: inout ByteQueue) {
+        keyBytes.withUnsafeMutableBufferPointer { [keys] bytes in
+            keys.write(key, into: bytes)
+            queue.append(bulk: UnsafeBufferPointer(bytes), suffix: suffix)
         }
     }
 

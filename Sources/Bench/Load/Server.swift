@@ -42,6 +42,7 @@ package struct Server: ~Copyable {
     /// Sends a Redis command. Returns the value in its answer, if there is one.
     mutating func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(Reply.request(words), words[0]) }
 
+    mutating func wait(_ wait: ReplicaWait) throws(BenchFailure) { _ = try ask(wait.words) }
     mutating func set(_ key: String, _ value: String) throws(BenchFailure) { _ = try request(.set, key, value) }
     mutating func get(_ key: String) throws(BenchFailure) -> [UInt8]? { try request(.get, key, "") }
 

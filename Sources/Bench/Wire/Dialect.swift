@@ -8,6 +8,10 @@ package enum Response: Hashable {
     /// The position of the value within the received bytes.
     case value(Range<Int>)
     case absent
+    /// An array of this many strings.
+    case strings(Int)
+    /// An array of two integers, as `WAITAOF` answers.
+    case pair(Int, Int)
     case failure(Failure)
 
     package struct Failure: Hashable {
@@ -15,6 +19,9 @@ package enum Response: Hashable {
         package let code: String
         /// Whether the operation may have happened, or may still happen.
         package let isIndefinite: Bool
+
+        /// The reply is no error, but it is not what the command answers.
+        static let wrongReply: Failure = Failure(code: "WRONGREPLY", isIndefinite: true)
 
         package init(code: String, isIndefinite: Bool) {
             self.code = code
@@ -37,14 +44,6 @@ package enum Request: Hashable {
 package enum Dialect {
     case redis(RedisDialect)
     case etcd(EtcdDialect)
-
-    /// The number of replies to a request.
-    func replyCount(_ request: Request) -> Int {
-        switch self {
-        case .redis(let dialect): request == .set && dialect.waitFor > 0 ? 2 : 1
-        case .etcd: 1
-        }
-    }
 
     /// The first bytes on each connection, and the number of replies to them.
     var greeting: (bytes: [UInt8], replyCount: Int) {

@@ -1,33 +1,16 @@
 import RESP
 
-/// RESP2, which Redis, Valkey and Decree speak.
+/// RESP2, which Redis, Valkey, Kvrocks and Decree speak.
 package struct RedisDialect {
     let isReadOnly: Bool
-    /// If above 0, each SET is followed by a `WAIT` for this many replicas. The two commands count as one operation.
-    let waitFor: Int
-    private let wait: [UInt8]
 
-    package init(isReadOnly: Bool = false, waitFor: Int = 0) {
-        self.isReadOnly = isReadOnly
-        self.waitFor = waitFor
-        wait = waitFor > 0 ? Reply.request(["WAIT", String(waitFor), "0"]) : []
-    }
+    package init(isReadOnly: Bool = false) { self.isReadOnly = isReadOnly }
 
     /// Writes in place: `Reply.request` would allocate for each word.
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
         queue.append(text: request == .set ? "*3\r\n$3\r\nSET\r\n" : "*2\r\n$3\r\nGET\r\n")
-        append(bulk: key, to: &queue)
-        guard request == .set else { return }
-        append(bulk: value, to: &queue)
-        if waitFor > 0 { queue.append(wait) }
-    }
-
-    private func append(bulk bytes: UnsafeBufferPointer<UInt8>, to queue: inout ByteQueue) {
-        queue.append(text: "$")
-        queue.append(decimal: bytes.count)
-        queue.append(text: "\r\n")
-        queue.append(bytes)
-        queue.append(text: "\r\n")
+        queue.append(bulk: key)
+        if request == .set { queue.append(bulk: value) }
     }
 
     func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Response, end: Int)? {
@@ -41,10 +24,40 @@ package struct RedisDialect {
         case .null: return (.absent, end)
         case .integer(let number): return (.integer(Int(number)), end)
         case .bulk(let count): return bytes.count < end + count + 2 ? nil : (.value(end..<end + count), end + count + 2)
-        case .array: throw MalformedReply(bytes)
+        case .array(let count): return try array(of: count, in: bytes, from: end)
         case .error(let text):
             let code = String(decoding: text.prefix { $0 != UInt8(ascii: " ") }.prefix(40), as: UTF8.self)
             return (.failure(Response.Failure(code: code, isIndefinite: code == "INDETERMINATE")), end)
         }
+    }
+
+    /// No request has a nested array in its answer. Refusing one also bounds the recursion.
+    private func array(
+        of count: Int, in bytes: UnsafeBufferPointer<UInt8>, from start: Int
+    ) throws(MalformedReply) -> (reply: Response, end: Int)? {
+        var (end, strings): (Int, Int) = (start, 0)
+        var lastIntegers: (Int?, Int?) = (nil, nil)
+        for _ in 0..<count {
+            let rest: UnsafeBufferPointer<UInt8> = UnsafeBufferPointer(rebasing: bytes[end...])
+            guard rest.first != UInt8(ascii: "*") else { throw MalformedReply(rest) }
+            guard let (element, length) = try reply(in: rest) else { return nil }
+            if case .value = element { strings += 1 }
+            if case .integer(let number) = element { lastIntegers = (lastIntegers.1, number) }
+            end += length
+        }
+        if count == 2, case (let first?, let second?) = lastIntegers { return (.pair(first, second), end) }
+        return (strings == count ? .strings(count) : .failure(.wrongReply), end)
+    }
+}
+
+extension ByteQueue {
+    /// Appends one RESP string that consists of both parts.
+    mutating func append(bulk bytes: UnsafeBufferPointer<UInt8>, suffix: [UInt8] = []) {
+        append(text: "$")
+        append(decimal: bytes.count + suffix.count)
+        append(text: "\r\n")
+        append(bytes)
+        if !suffix.isEmpty { append(suffix) }
+        append(text: "\r\n")
     }
 }
