@@ -44,6 +44,12 @@ struct ReportTests {
         #expect(!report.html.contains("<script>"))
     }
 
+    @Test("Notes stand in the text, the JSON and the page")
+    func notes() {
+        let report: FindingReport = FindingReport(title: "t", subtitle: "s", sections: [], notes: ["A: no failover"])
+        for form in [report.text, report.json, report.html] { #expect(form.contains("A: no failover")) }
+    }
+
     @Test("A page needs nothing but itself")
     func selfContained() {
         var report = emptyReport()

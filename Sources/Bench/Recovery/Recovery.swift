@@ -45,7 +45,9 @@ package struct Recovery: ParsableArguments {
         try require(
             rate >= 1 && away > 0 && killSeconds > 0 && valueSize >= 20, "rate, away and kill-seconds: above 0; value-size: from 20")
         let drivers = try systems.drivers(on: testbed)
-        var report = FindingReport(title: "Crash recovery", subtitle: Testbed.subtitle(rounds: rounds), sections: scenarios.map(section))
+        var report = FindingReport(
+            title: "Crash recovery", subtitle: Testbed.subtitle(rounds: rounds), sections: scenarios.map(section),
+            notes: drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
         for round in 1...rounds {
             for scenario in scenarios {
                 // A single server has no followers.

@@ -71,7 +71,7 @@ package struct Finding: Encodable, Sendable {
     let variantNumber: Double?
     let round: Int
     package let figures: [Figure]
-    let errors: [String: Int]
+    package let errors: [String: Int]
     let timeline: [LoadResult.Point]
     let marks: [Plot.Mark]
 }

@@ -16,15 +16,17 @@ package struct FindingReport: Encodable {
     /// The findings of all rounds for one system and variant. There is at least one.
     private typealias Row = [Finding]
 
-    private enum CodingKeys: CodingKey { case title, subtitle, findings }
+    private enum CodingKeys: CodingKey { case title, subtitle, findings, notes }
 
     private let title: String
     private let subtitle: String
     private let sections: [Section]
+    /// What a reader must know to compare the figures, such as each system's guarantees.
+    package let notes: [String]
     package private(set) var findings: [Finding] = []
 
-    package init(title: String, subtitle: String, sections: [Section]) {
-        (self.title, self.subtitle, self.sections) = (title, subtitle, sections)
+    package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
+        (self.title, self.subtitle, self.sections, self.notes) = (title, subtitle, sections, notes)
     }
 
     package mutating func add(_ measured: Measurement, _ scenario: String, _ system: String, size: Int? = nil, round: Int = 1) {
@@ -42,12 +44,16 @@ package struct FindingReport: Encodable {
         }
     }
 
-    package var text: String { filled.map { "\($0.title)\n" + Text.table(table($0, $1)) }.joined(separator: "\n") }
+    package var text: String {
+        let tables: [String] = filled.map { "\($0.title)\n" + Text.table(table($0, $1)) }
+        return (tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
+    }
+
     package var json: String { JSON.text(self) }
 
     package var html: String {
-        HTML.page(
-            title: title, subtitle: subtitle, filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1)) })
+        let tables: [String] = filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1)) }
+        return HTML.page(title: title, subtitle: subtitle, tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
     }
 
     // Tables

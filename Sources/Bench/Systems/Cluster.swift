@@ -74,7 +74,10 @@ final class Cluster {
         for endpoint in driver.writableEndpoints {
             try wait("a write through \(endpoint)", seconds: 60) {
                 guard var server = try? Server(endpoint, driver.peer, timeout: 2) else { return false }
-                return (try? server.set("a-ready", "1")) != nil && (driver.waitFor > 0 || (try? server.set("b-ready", "1")) != nil)
+                guard (try? server.set("a-ready", "1")) != nil else { return false }
+                // A replica that has just copied all data acknowledges no sync until it has rewritten its append-only file.
+                if let wait = driver.replicaWait { return (try? server.wait(wait)) != nil }
+                return (try? server.set("b-ready", "1")) != nil
             }
         }
         for node in nodes { try waitUntilCurrent(node) }

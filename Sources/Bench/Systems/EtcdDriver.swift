@@ -3,6 +3,10 @@ import Foundation
 /// Three etcd members. Clients use their HTTP/JSON gateway.
 struct EtcdDriver: SystemDriver {
     let name: String = "etcd"
+    let guarantee: String =
+        "A write is synced on two of three members before it is answered (Raft). Reads are linearizable. Clients use the HTTP/JSON "
+        + "gateway, which costs more than gRPC."
+    let recovery: String = "The other members elect a new leader. A restarted member fetches the entries that it lacks, or a snapshot."
     let program: String = "etcd"
     let peer: LoadSettings.Peer = .etcd
     let port: Int

@@ -1,15 +1,70 @@
 import Foundation
+import Processes
 
-/// A Redis server that syncs each write before it answers. With replicas, each write also waits for one of them.
+/// A primary that syncs each write before it answers, and its replicas: Redis, or a server with the same kind of replication.
 struct RedisDriver: SystemDriver {
-    let program: String = "redis-server"
-    let failsOver: Bool = false
-    let port: Int
-    let replicas: Int
+    enum Kind {
+        case redis
+        case redisWithReplicas
+        case valkey
+        case kvrocks
+    }
 
-    var name: String { replicas > 0 ? "Redis, WAIT 1" : "Redis" }
-    var endpoints: [Endpoint] { (0...replicas).map { Endpoint(port: port + $0) } }
-    var waitFor: Int { min(1, replicas) }
+    let failsOver: Bool = false
+    let kind: Kind
+    let port: Int
+
+    var endpoints: [Endpoint] { (0..<(kind == .redis ? 1 : 3)).map { Endpoint(port: port + $0) } }
+    var replicaWait: ReplicaWait? { ReplicaWait(replicas: kind == .redis ? 0 : 1, isSynced: kind == .valkey) }
+
+    var name: String {
+        switch kind {
+        case .redis: "Redis"
+        case .redisWithReplicas: "Redis, WAIT 1"
+        case .valkey: "Valkey"
+        case .kvrocks: "Kvrocks"
+        }
+    }
+
+    var program: String {
+        switch kind {
+        case .redis, .redisWithReplicas: "redis-server"
+        case .valkey: "valkey-server"
+        case .kvrocks: "kvrocks"
+        }
+    }
+
+    var guarantee: String {
+        let copies: String =
+            switch kind {
+            case .redis: "A write is synced on the only server (appendfsync always)."
+            case .redisWithReplicas:
+                "A write counts once the primary has synced it and one of two replicas has it in memory (appendfsync always, WAIT 1)."
+            case .valkey: "A write counts once the primary and one of two replicas have synced it (appendfsync always, WAITAOF 1 1)."
+            case .kvrocks: "A write counts once the primary and one of two replicas have synced it (synced write-ahead log, WAIT 1)."
+            }
+        let reads: String = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."
+        return copies + (kind == .redis ? "" : reads) + (isValkeyInDisguise ? " On this machine, redis-server is a link to Valkey." : "")
+    }
+
+    var recovery: String {
+        let restart: String =
+            "There is no failover: the benchmark restarts a killed primary at once, from its own files. "
+            + "The loss of its disk is not measured."
+        let outage: String = " Writes then wait until a replica has reconnected and caught up."
+        switch kind {
+        case .redis: return restart
+        case .redisWithReplicas, .valkey: return restart + outage + " A replica copies all data again if it or the primary was killed."
+        case .kvrocks:
+            return restart + outage + " It continues from the primary's write-ahead log, or copies a checkpoint if that log is too short."
+        }
+    }
+
+    /// Some packages of Valkey install it under Redis' name too.
+    private var isValkeyInDisguise: Bool {
+        guard kind != .valkey, let path = Program.path(of: program) else { return false }
+        return URL(fileURLWithPath: path).resolvingSymlinksInPath().lastPathComponent.hasPrefix("valkey")
+    }
 
     func prepare(_ directory: String) throws {
         for node in endpoints.indices {
@@ -21,11 +76,14 @@ struct RedisDriver: SystemDriver {
     func replace(_ node: Int, in cluster: Cluster) throws { try cluster.start(node) }
 
     func command(_ node: Int, _ directory: String) -> [String] {
-        let master = ["--replicaof", "127.0.0.1", String(endpoints[0].port)]
-        let durability = ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0"]
-        return [program, "--port", String(endpoints[node].port), "--bind", "127.0.0.1", "--dir", "\(directory)/data\(node + 1)"]
-            + durability
-            + (node > 0 ? master : [])
+        let common: [String] = [program, "--port", "\(port + node)", "--bind", "127.0.0.1", "--dir", "\(directory)/data\(node + 1)"]
+        guard kind == .kvrocks else {
+            return common + ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0"]
+                + (node > 0 ? ["--replicaof", "127.0.0.1", "\(port)"] : [])
+        }
+        // With group sync, a replica syncs once before each acknowledgement, instead of once for each write. The cache is in MiB.
+        return common + ["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes", "--rocksdb.block_cache_size", "256"]
+            + ["--log-dir", "stderr"] + (node > 0 ? ["--slaveof", "127.0.0.1 \(port)"] : [])
     }
 
     func leader() -> Int? { position(0).map { _ in 0 } }

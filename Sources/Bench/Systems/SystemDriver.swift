@@ -7,10 +7,14 @@ protocol SystemDriver: Sendable {
     var peer: LoadSettings.Peer { get }
     /// The address for clients of each node.
     var endpoints: [Endpoint] { get }
-    /// For Redis, the number of replicas that each write waits for.
-    var waitFor: Int { get }
+    /// How a client waits for replicas after a write; nil if the server's answer is enough.
+    var replicaWait: ReplicaWait? { get }
     /// Whether another node takes over from a lost leader. If not, only the first node accepts writes.
     var failsOver: Bool { get }
+    /// For reports: what holds for a write that counts, and for a read.
+    var guarantee: String { get }
+    /// For reports: what happens after a server is killed.
+    var recovery: String { get }
 
     /// Creates files that a node needs before its first start.
     func prepare(_ directory: String) throws
@@ -26,7 +30,7 @@ protocol SystemDriver: Sendable {
 
 extension SystemDriver {
     var peer: LoadSettings.Peer { .redis }
-    var waitFor: Int { 0 }
+    var replicaWait: ReplicaWait? { nil }
     var failsOver: Bool { true }
     var writableEndpoints: [Endpoint] { failsOver ? endpoints : [endpoints[0]] }
 
@@ -41,7 +45,8 @@ extension SystemDriver {
     /// A closed loop of writes through one node, or through all that accept writes.
     func load(_ keys: KeySpace, at node: Int? = nil) -> LoadSettings {
         var load = LoadSettings(endpoints: node.map { [endpoints[$0]] } ?? writableEndpoints, keys: keys)
-        (load.peer, load.waitFor, load.warmUp) = (peer, waitFor, 0)
+        (load.peer, load.waitFor, load.warmUp) = (peer, replicaWait?.replicas ?? 0, 0)
+        load.waitsForSync = replicaWait?.isSynced ?? false
         return load
     }
 }

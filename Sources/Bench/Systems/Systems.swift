@@ -3,8 +3,11 @@ import Processes
 
 /// The systems that a benchmark compares.
 struct Systems: ParsableArguments {
-    @Option(parsing: .upToNextOption, help: "Some of: decree etcd redis redis-wait (two replicas, WAIT 1).")
-    var systems: [String] = ["decree", "etcd", "redis", "redis-wait"]
+    private static let names: [String] = ["decree", "etcd", "redis", "redis-wait", "valkey", "kvrocks"]
+
+    @Option(
+        parsing: .upToNextOption, help: "Some of these. redis is one server; redis-wait, valkey and kvrocks wait for one of two replicas.")
+    var systems: [String] = names
 
     @Option(help: "The first of 400 ports on 127.0.0.1.")
     var port: Int = 17_000
@@ -15,13 +18,18 @@ struct Systems: ParsableArguments {
             switch name {
             case "decree": DecreeDriver(program: testbed.program, port: port)
             case "etcd": EtcdDriver(port: port + 100)
-            case "redis": RedisDriver(port: port + 200, replicas: 0)
-            case "redis-wait": RedisDriver(port: port + 300, replicas: 2)
-            default: throw BenchFailure.usage("'\(name)' is no system: one of decree, etcd, redis, redis-wait")
+            case "redis": RedisDriver(kind: .redis, port: port + 200)
+            case "redis-wait": RedisDriver(kind: .redisWithReplicas, port: port + 300)
+            case "valkey": RedisDriver(kind: .valkey, port: port + 310)
+            case "kvrocks": RedisDriver(kind: .kvrocks, port: port + 320)
+            default: throw BenchFailure.usage("'\(name)' is no system: one of \(Self.names.joined(separator: ", "))")
             }
         }
         for driver in drivers where Program.path(of: driver.program) == nil {
-            testbed.say("\(driver.name) is left out: \(driver.program) is not installed (Debian: apt-get install redis-server etcd-server)")
+            let source: String =
+                ["valkey-server", "kvrocks"].contains(driver.program)
+                ? "conda-forge: valkey-server, kvrocks" : "Debian: apt-get install redis-server etcd-server"
+            testbed.say("\(driver.name) is left out: \(driver.program) is not installed (\(source))")
         }
         let installed = drivers.filter { Program.path(of: $0.program) != nil }
         guard !installed.isEmpty else { throw BenchFailure("none of the systems is installed") }
