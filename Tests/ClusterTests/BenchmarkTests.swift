@@ -4,6 +4,10 @@ import Bench
 import Foundation
 import Testing
 
+private let installedPeers: [String] = [("valkey", "valkey-server"), ("kvrocks", "kvrocks")].compactMap { system, program in
+    Program.path(of: program) == nil ? nil : system
+}
+
 extension ClusterTests {
     @Test(.timeLimit(.minutes(4))) func theRecoveryBenchmarkFindsNoLostWrite() throws {
         let options = "--systems decree --scenarios all kills wiped --sizes 1000 --keys 1000 --clients 8 --away 0.5 --kill-seconds 4"
@@ -48,6 +52,31 @@ extension ClusterTests {
         #expect(findings.allSatisfy { $0.figures.contains { $0.name == "memory" && $0.value > 0 } })
     }
 
+    @Test(.timeLimit(.minutes(4)), arguments: ["decree"] + installedPeers)
+    func eachWorkloadGetsTheRepliesThatItExpects(system: String) throws {
+        let options: String = "--systems \(system) --workloads all --clients 2 --seconds 0.2 --keys 30"
+        let findings: [Finding] = try measure(Comparison.parse(words(options, ports: 323)).run).findings
+        #expect(findings.map(\.scenario) == (try Bench.Workload.named(["all"]).map(\.name)))
+        // Other errors, such as timeouts, depend on the machine's speed.
+        for finding in findings { #expect(finding.errors["WRONGREPLY"] == nil && finding.errors["ERR"] == nil, "\(finding.scenario)") }
+    }
+
+    @Test(.timeLimit(.minutes(4)), arguments: installedPeers)
+    func aPeerWithoutFailoverLosesNoWriteWhenItsPrimaryRestarts(system: String) throws {
+        let options: String = "--systems \(system) --scenarios leader --clients 4 --rate 50"
+        let report: FindingReport = try measure(Recovery.parse(words(options, ports: 323)).run)
+        #expect(report.findings.flatMap(\.figures).contains { $0.name == "lost writes" })
+        #expect(report.failures.isEmpty)
+        #expect(report.notes.contains { $0.contains("no failover") })
+    }
+
+    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "etcd") != nil)) func etcdIsLeftOutOfWhatItCannotRun() throws {
+        let options: String = "--systems etcd --workloads get get-pipelined hgetall --clients 2 --seconds 0.2 --keys 30"
+        let report: FindingReport = try measure(Comparison.parse(words(options, ports: 113)).run)
+        #expect(report.findings.map(\.scenario) == ["get"])
+        #expect(report.notes.contains { $0.hasSuffix("can't run get-pipelined, hgetall.") })
+    }
+
     @Test(.timeLimit(.minutes(2))) func noWriteIsFasterThanTheDistancesAllow() throws {
         let writes = try measure(Wan.parse(words("--rtt 4 6 8 --seconds 1")).run).findings.filter { $0.scenario == "write" }
         let medians: [Double] = writes.flatMap(\.figures).filter { $0.name == "p50" }.map(\.value)
@@ -89,8 +118,8 @@ extension ClusterTests {
         #expect(files().isEmpty)
     }
 
-    private func words(_ options: String) -> [String] {
-        options.split(separator: " ").map(String.init) + ["--port", "\(firstOfFreePorts(count: 40))"]
+    private func words(_ options: String, ports: UInt16 = 40) -> [String] {
+        options.split(separator: " ").map(String.init) + ["--port", "\(firstOfFreePorts(count: ports))"]
     }
 
     private func measure(_ benchmark: (Testbed) throws -> FindingReport, program: String = DecreeExecutable.path) throws -> FindingReport {

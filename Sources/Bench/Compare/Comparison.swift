@@ -4,13 +4,16 @@ import ArgumentParser
 package struct Comparison: ParsableArguments {
     @OptionGroup var systems: Systems
 
-    @Option(parsing: .upToNextOption, help: "As of decree bench run: set, get, ycsb-a, …")
-    var mixes: [String] = ["set", "get"]
+    @Option(parsing: .upToNextOption, help: "As of decree bench run: set, get, ycsb-a, … (default: set get, unless workloads are named)")
+    var mixes: [String] = []
 
-    @Option(parsing: .upToNextOption, help: "Numbers of connections.")
-    var clients: [Int] = [1, 16, 64, 256]
+    @Option(parsing: .upToNextOption, help: "all, or some of: \(Workload.allNames).")
+    var workloads: [String] = []
 
-    @Option(help: "Operations that a client has under way at once; one at a time with etcd.")
+    @Option(parsing: .upToNextOption, help: "Numbers of connections. (default: 1 16 64 256 for mixes, 64 for workloads)")
+    var clients: [Int] = []
+
+    @Option(help: "Operations that a client has under way at once; one at a time with etcd, 16 in pipelined workloads.")
     var pipeline: Int = 1
 
     @Option(help: "How often each is done; tables show medians.")
@@ -19,11 +22,11 @@ package struct Comparison: ParsableArguments {
     @Option(help: "How long each is measured.")
     var seconds: Double = 4
 
-    @Option(help: "How many keys there are.")
-    var keys: Int = 10_000
+    @Option(help: "How many keys there are. (default: 10000 for mixes; each workload has its own)")
+    var keys: Int?
 
-    @Option(help: "Bytes of a value; up to 1,024 where etcd is measured.")
-    var valueSize: Int = 256
+    @Option(help: "Bytes of a value; up to 1,024 where etcd is measured. (default: 256; 32 for hgetall)")
+    var valueSize: Int?
 
     @Option(help: "What keys begin with: a are led by the node that is asked, b by another, ab half and half.")
     var prefixes: String = "a"
@@ -32,39 +35,90 @@ package struct Comparison: ParsableArguments {
 
     package func run(on testbed: Testbed) throws -> FindingReport {
         try require(rounds >= 1, "rounds: at least 1")
-        let (mixes, drivers) = (try mixes.map { try Mix($0) }, try systems.drivers(on: testbed))
+        let (workloads, drivers): ([Workload], [any SystemDriver]) = (try chosenWorkloads(), try systems.drivers(on: testbed))
         // Checks all settings before any server starts.
-        for count in clients { _ = try load(drivers[0], at: 0, .set, count).validated() }
-        let clusters = try drivers.map { driver in
-            testbed.say("\(driver.name): started and filled")
-            let cluster = try testbed.start(driver)
-            try load(driver, at: cluster.leader(), .set, 1).filling().run()
-            return cluster
-        }
-        let note =
-            "Closed loop, \(Text.number(keys)) keys, values of \(valueSize) bytes; clients at the leader. CPU, bytes and memory are of "
-            + "all servers of a system together (memory: of the largest)."
-        let sections = mixes.map { FindingReport.Section("\($0)", "Load: \($0)", note: note, variantTitle: "clients") }
-        var report = FindingReport(title: "Side by side", subtitle: Testbed.subtitle(rounds: rounds), sections: sections)
-        for round in 1...rounds {
-            for mix in mixes {
-                for count in clients {
-                    testbed.say("round \(round), \(mix): \(count) clients")
-                    for cluster in clusters {
-                        let load = try load(cluster.driver, at: cluster.leader(), mix, count)
-                        report.add(try cluster.measure(load.run), "\(mix)", cluster.driver.name, size: count, round: round)
-                    }
-                }
+        for workload in workloads {
+            for driver in drivers where workload.runs(on: driver.peer) {
+                for count in workload.clients { _ = try load(workload, driver, at: 0, clients: count).validated() }
             }
+        }
+        try require(
+            workloads.contains { workload in drivers.contains { workload.runs(on: $0.peer) } },
+            "none of the systems can run these workloads")
+        var report: FindingReport = FindingReport(
+            title: "Side by side", subtitle: Testbed.subtitle(rounds: rounds), sections: workloads.map(section),
+            notes: drivers.map { note(on: $0, workloads) })
+        // Each dataset gets new servers, so that memory and caches hold nothing of another one.
+        for dataset in workloads.map(\.dataset).distinct {
+            try measure(workloads.filter { $0.dataset == dataset }, drivers, on: testbed, into: &report)
         }
         return report
     }
 
-    private func load(_ driver: any SystemDriver, at node: Int, _ mix: Mix, _ clients: Int) throws -> LoadSettings {
-        var load = driver.load(try KeySpace(count: keys, prefixes: KeySpace.prefixes(prefixes)), at: node)
-        (load.mix, load.clients, load.valueSize, load.warmUp, load.seconds) = (mix, clients, valueSize, seconds / 4, seconds)
+    /// The mixes and the workloads, with the options that override their defaults.
+    private func chosenWorkloads() throws(BenchFailure) -> [Workload] {
+        let mixes: [String] = mixes.isEmpty && workloads.isEmpty ? ["set", "get"] : mixes
+        let named: [Workload] = try Workload.named(workloads)
+        if let twice = named.first(where: { mixes.contains($0.name) }) { throw .usage("'\(twice.name)' is among both mixes and workloads") }
+        return try (mixes.map { name throws(BenchFailure) in Workload(try Mix(name)) } + named).map { defaults in
+            var workload: Workload = defaults
+            if !clients.isEmpty { workload.clients = clients }
+            if let keys { workload.dataset.keys = keys }
+            if let valueSize { workload.dataset.valueSize = valueSize }
+            return workload
+        }
+    }
+
+    /// Measures workloads that have the same dataset.
+    private func measure(_ workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed, into report: inout FindingReport)
+        throws
+    {
+        let clusters: [Cluster] = try drivers.compactMap { driver in
+            try workloads.first { $0.runs(on: driver.peer) }.map { try filledCluster(for: $0, driver, on: testbed) }
+        }
+        for round in 1...rounds {
+            for workload in workloads {
+                for count in workload.clients {
+                    testbed.say("round \(round), \(workload.name): \(count) clients")
+                    for cluster in clusters where workload.runs(on: cluster.driver.peer) {
+                        let load: LoadSettings = try load(workload, cluster.driver, at: cluster.leader(), clients: count)
+                        report.add(try cluster.measure(load.run), workload.name, cluster.driver.name, size: count, round: round)
+                    }
+                }
+            }
+        }
+    }
+
+    private func filledCluster(for workload: Workload, _ driver: any SystemDriver, on testbed: Testbed) throws -> Cluster {
+        testbed.say("\(driver.name): started and filled")
+        let cluster: Cluster = try testbed.start(driver)
+        var fill: LoadSettings = try load(workload, driver, at: cluster.leader(), clients: 1).filling()
+        fill.command = workload.dataset.fill
+        try fill.run()
+        // A fill does not wait for replicas. Their backlog would delay the first measured writes.
+        for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
+        return cluster
+    }
+
+    private func load(_ workload: Workload, _ driver: any SystemDriver, at node: Int, clients: Int) throws -> LoadSettings {
+        var load = driver.load(try KeySpace(count: workload.dataset.keys, prefixes: KeySpace.prefixes(prefixes)), at: node)
+        (load.mix, load.command, load.valueSize, load.checksReplies) = (workload.mix, workload.command, workload.dataset.valueSize, true)
+        (load.clients, load.warmUp, load.seconds, load.isBatched) = (clients, seconds / 4, seconds, workload.batch != nil)
         // etcd's gateway handles one request at a time on a connection.
-        load.pipeline = load.peer == .redis ? pipeline : 1
+        load.pipeline = load.peer == .redis ? workload.batch ?? pipeline : 1
         return load
+    }
+
+    private func section(_ workload: Workload) -> FindingReport.Section {
+        let values: String = workload.hasValues ? ", values of \(workload.dataset.valueSize) bytes" : ""
+        let note: String =
+            "\(workload.summary). Closed loop, \(Text.number(workload.dataset.keys)) keys\(values); clients at the leader. CPU, bytes and "
+            + "memory are of all servers of a system together (memory: of the largest)."
+        return FindingReport.Section(workload.name, "Load: \(workload.name)", note: note, variantTitle: "clients")
+    }
+
+    private func note(on driver: any SystemDriver, _ workloads: [Workload]) -> String {
+        let missing: [String] = workloads.filter { !$0.runs(on: driver.peer) }.map(\.name)
+        return "\(driver.name): \(driver.guarantee)" + (missing.isEmpty ? "" : " It can't run \(missing.joined(separator: ", ")).")
     }
 }

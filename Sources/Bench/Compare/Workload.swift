@@ -1,0 +1,94 @@
+/// A load that a comparison runs against each system, and the data that it needs.
+package struct Workload: Sendable {
+    /// What the servers hold before the measurement. Workloads with equal data share their servers.
+    package struct Dataset: Hashable, Sendable {
+        var keys: Int
+        var valueSize: Int = 256
+        /// It is sent once for each key. Nil means SET.
+        package var fill: CommandTemplate?
+    }
+
+    package let name: String
+    /// What a client sends, for reports.
+    let summary: String
+    var mix: Mix
+    package var command: CommandTemplate?
+    package var dataset: Dataset = Dataset(keys: 100_000)
+    var clients: [Int] = [64]
+    /// The number of commands that a client sends at once. Nil leaves the pipeline to the comparison's options.
+    var batch: Int?
+
+    var hasValues: Bool { dataset.fill?.words.contains(.value) ?? true }
+
+    /// etcd's gateway has only single puts and gets.
+    func runs(on peer: LoadSettings.Peer) -> Bool { peer == .redis || (command == nil && batch == nil) }
+}
+
+extension Workload {
+    /// SET and GET in a given proportion, for a rising number of clients.
+    init(_ mix: Mix) {
+        self.init(
+            name: "\(mix)", summary: "SET and GET as in the mix", mix: mix, dataset: Dataset(keys: 10_000), clients: [1, 16, 64, 256])
+    }
+
+    /// Looks up workloads in the given order, each once. `all` stands for all of them.
+    package static func named(_ names: [String]) throws(BenchFailure) -> [Workload] {
+        try names.flatMap { $0 == "all" ? all.map(\.name) : [$0] }.distinct.map { name throws(BenchFailure) in
+            if let workload = all.first(where: { $0.name == name }) { return workload }
+            throw .usage("'\(name)' is no workload: all, or some of \(allNames)")
+        }
+    }
+
+    static var allNames: String { all.map(\.name).joined(separator: ", ") }
+
+    private static let all: [Workload] = [
+        Workload(name: "set", summary: "SET of a random key", mix: .set),
+        Workload(name: "set-pipelined", summary: "SET in batches of 16, with at most one wait for replicas each", mix: .set, batch: 16),
+        Workload(name: "get", summary: "GET of a random key", mix: .get),
+        Workload(name: "get-pipelined", summary: "GET in batches of 16", mix: .get, batch: 16),
+        Workload(name: "mostly-reads", summary: "95 % GET and 5 % SET", mix: .mostlyReads),
+        Workload(
+            name: "script-limiter", summary: "A rate limiter in Lua: INCR, and EXPIRE for a new counter", mix: .set,
+            command: CommandTemplate(["EVAL", limiterScript, "1", .key(":requests")], reply: .integer(atLeast: 1))),
+        Workload(
+            name: "script-queue", summary: "A job queue in Lua: all clients add to one queue, which keeps 100 jobs", mix: .set,
+            command: CommandTemplate(
+                ["EVAL", queueScript, "3", .sharedKey(":last-job"), .sharedKey(":queue"), .sharedKey(":jobs"), .value],
+                reply: .integer(atLeast: 1))),
+        Workload(
+            name: "script-read", summary: "EVAL of a script with one GET", mix: .get,
+            command: CommandTemplate(["EVAL", "return redis.call('GET', KEYS[1])", "1", .key("")], reply: .value)),
+        Workload(
+            name: "hgetall", summary: "HGETALL of a hash with ten fields", mix: .get,
+            command: CommandTemplate(["HGETALL", .key("")], reply: .strings(20)), dataset: hashes),
+        Workload(
+            name: "zrange-by-score", summary: "ZRANGEBYSCORE of ten members, from one sorted set with a member for each key", mix: .get,
+            command: CommandTemplate(["ZRANGEBYSCORE", ranking, .number(plus: 0), .number(plus: 9)], reply: .range(10)), dataset: sortedSet),
+    ]
+
+    private static let limiterScript: CommandTemplate.Word = """
+        local requests = redis.call('INCR', KEYS[1])
+        if requests == 1 then redis.call('EXPIRE', KEYS[1], 600) end
+        return requests
+        """
+
+    private static let queueScript: CommandTemplate.Word = """
+        local job = redis.call('INCR', KEYS[1])
+        redis.call('HSET', KEYS[3], job, ARGV[1])
+        local length = redis.call('LPUSH', KEYS[2], job)
+        if length > 100 then
+            local oldest = redis.call('RPOP', KEYS[2])
+            redis.call('HDEL', KEYS[3], oldest)
+        end
+        return job
+        """
+
+    private static let ranking: CommandTemplate.Word = .sharedKey(":ranking")
+    private static let fields: [CommandTemplate.Word] = (0..<10).flatMap { [.text(Array("field\($0)".utf8)), .value] }
+
+    // A fill that repeats a write adds nothing, and gets 0.
+    private static let hashes: Dataset = Dataset(
+        keys: 20_000, valueSize: 32, fill: CommandTemplate(["HSET", .key("")] + fields, reply: .integer(atLeast: 0)))
+    private static let sortedSet: Dataset = Dataset(
+        keys: 200_000, fill: CommandTemplate(["ZADD", ranking, .number(plus: 0), .key("")], reply: .integer(atLeast: 0)))
+}
