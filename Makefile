@@ -111,10 +111,10 @@ verify: dependencies ## check formatting, layers, the tree, Python and the plant
 fix: ## format all Swift sources in place
 	$(SWIFT) format --in-place --parallel --recursive $(FORMATTED)
 
-bench: build ## measure writes and reads beside Redis and etcd, where they are installed (5 minutes; options: BENCH="--rounds 5")
+bench: build ## measure writes and reads beside Redis, Valkey, Kvrocks and etcd, where they are installed (5 minutes; options: BENCH="--workloads all")
 	.build/release/decree bench compare --html bench.html --json bench.json $(BENCH)
 
-bench-recovery: build ## kill servers under load, and measure what clients see (5 minutes; options: BENCH="--rounds 5")
+bench-recovery: build ## kill servers under load, and measure what clients see, beside the same systems (10 minutes; options: BENCH="--rounds 5")
 	.build/release/decree bench recovery --html bench-recovery.html --json bench-recovery.json $(BENCH)
 
 bench-counts: dependencies ## count what a command allocates, writes and syncs, and hold it against Benchmarks/Thresholds (options: COUNTS=update)
