@@ -8,4 +8,5 @@ let benchmarks: @Sendable () -> Void = {
     registerRouting()
     registerLedger()
     registerTable()
+    registerCollections()
 }

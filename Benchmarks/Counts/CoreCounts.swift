@@ -17,7 +17,7 @@ func registerCore() {
 
 private func coreTurns(ofBatch batch: Int) -> (leader: Counts, followers: Counts, commands: Int) {
     var group = CoreGroup()
-    let commands = (1...UInt64(batch)).map(Sample.command)
+    let commands = (1...UInt64(batch)).map { Sample.command($0) }
     var leader = Counts()
     var followers = Counts()
     // Until as much of the log stays in memory as ever will, so that each turn also gives some up.

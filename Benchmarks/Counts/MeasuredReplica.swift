@@ -2,6 +2,7 @@ import Commands
 import Foundation
 import Paxos
 import Replica
+import ShardState
 import Storage
 
 /// Does the work at once, on the caller's thread. What is to be done later is not: nothing takes place but what is counted.
@@ -41,11 +42,11 @@ final class MeasuredReplica {
     var ledger: LedgerStore { replica.ledger }
     var table: TableStore { replica.table }
 
-    /// The log's next entries.
-    func entries(_ count: Int) -> [SlottedEntry] {
+    /// The log's next entries. `write` gives a slot's write, if that is no SET.
+    func entries(_ count: Int, write: (UInt64) -> Mutation? = { _ in nil }) -> [SlottedEntry] {
         let first = last + 1
         last += UInt64(count)
-        return (first...last).map(Sample.entry)
+        return (first...last).map { Sample.entry($0, write($0)) }
     }
 
     /// As the core would have them written: the chosen index comes along now and then only, and names what was written before.
@@ -58,9 +59,9 @@ final class MeasuredReplica {
     }
 
     /// Writes and applies each key once, and says that all of it is chosen.
-    func fill() {
+    func fill(with mutation: (UInt64) -> Mutation? = { _ in nil }) {
         while last <= UInt64(Sample.keys) {
-            let entries = entries(500)
+            let entries = entries(500, write: mutation)
             ledger.commit(write(of: entries))
             table.apply(entries)
         }
@@ -114,7 +115,11 @@ final class MeasuredReplica {
         completed: { event in
             guard case .answers(let answers) = event else { return }
             for answer in answers {
-                guard case .value(.some) = answer else { fatalError("a key has no value: \(answer)") }
+                switch answer {
+                case .value(.some): break
+                case .values(let values) where values.count == 2 * Sample.fieldCount: break
+                default: fatalError("a key lacks its value or its fields: \(answer)")
+                }
             }
         }, failed: { fatalError("\($0)") }, stalled: { fatalError("\($0)") }, noticed: { fatalError($0) })
 }

@@ -7,6 +7,8 @@ import Sharding
 /// The commands of a load as `decree bench` sends it: keys of 16 bytes, values of 256.
 enum Sample {
     static let keys = 10_000
+    /// Of each hash.
+    static let fieldCount: Int = 10
 
     private static let session = SessionID(node: 1, random: 42)
     private static let ballot = Ballot(round: 1, node: NodeID(rawValue: 1))
@@ -21,18 +23,15 @@ enum Sample {
     static let value = [UInt8](repeating: UInt8(ascii: "v"), count: 256)
 
     /// As it stands in the log at a slot; the session is opened at slot 1.
-    static func command(_ slot: UInt64) -> [UInt8] {
-        let mutation =
-            slot == 1
-            ? Mutation.openSession(timeToLive: 1 << 40)
-            : Mutation.write(SetString(key: key(slot), value: value))
+    static func command(_ slot: UInt64, _ write: Mutation? = nil) -> [UInt8] {
+        let mutation: Mutation = slot == 1 ? .openSession(timeToLive: 1 << 40) : write ?? .write(SetString(key: key(slot), value: value))
         return SessionCommand(session: session, sequence: slot, answeredBelow: slot > 64 ? slot - 64 : 1, mutation: mutation).bytes
     }
 
-    static func entry(_ slot: UInt64) -> SlottedEntry {
+    static func entry(_ slot: UInt64, _ write: Mutation? = nil) -> SlottedEntry {
         SlottedEntry(
             slot: Slot(slot),
-            entry: Entry(ballot: ballot, stamp: Stamp(rawValue: 1_700_000_000_000 + slot), content: .command(command(slot))))
+            entry: Entry(ballot: ballot, stamp: Stamp(rawValue: 1_700_000_000_000 + slot), content: .command(command(slot, write))))
     }
 
     /// Three nodes, and a shard for each first letter of a key.
