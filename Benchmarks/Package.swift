@@ -15,7 +15,7 @@ let outerModulePackage = String(
             return isAllowed ? scalar : "_"
         }))
 
-let measured = ["Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Storage"].map {
+let measured = ["Paxos", "KeyValue", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map {
     Target.Dependency.product(name: $0, package: outer)
 }
 
@@ -33,6 +33,7 @@ let package = Package(
             name: "Counts",
             dependencies: measured + [
                 "CCounters", .product(name: "Benchmark", package: "benchmark"), .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOEmbedded", package: "swift-nio"),
             ],
             path: "Counts",
             // In the package that is measured, so as to call what it calls itself.

@@ -9,4 +9,5 @@ let benchmarks: @Sendable () -> Void = {
     registerLedger()
     registerTable()
     registerCollections()
+    registerScripts()
 }
