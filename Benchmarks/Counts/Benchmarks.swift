@@ -8,4 +8,6 @@ let benchmarks: @Sendable () -> Void = {
     registerRouting()
     registerLedger()
     registerTable()
+    registerCollections()
+    registerScripts()
 }
