@@ -1,7 +1,6 @@
 import Commands
 import Replica
 import Rows
-import ShardState
 
 /// The rows that a procedure has read, each from the shard when it is first needed.
 final class FoundRows: ReadableRows {
@@ -16,12 +15,7 @@ final class FoundRows: ReadableRows {
     }
 
     /// What must still hold when the log has the procedure's effects.
-    var expected: [ExpectedRow] {
-        order.map { key in
-            let row = rows[key] ?? nil
-            return ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)
-        }
-    }
+    var all: [ProcedureResult.KeyRow] { order.map { ($0, rows[$0] ?? nil) } }
 
     /// Reads all at once those of these keys that are not known yet.
     func find(_ keys: [[UInt8]]) throws {

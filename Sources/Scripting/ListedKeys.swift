@@ -7,7 +7,7 @@ struct ListedKeys {
     let database: Database
 
     /// `stored` is a page of the table. Keys that the script has made come with the last page.
-    func page(_ stored: [[UInt8]], isLast: Bool, in rows: StagedRows<FoundRows>, over found: FoundRows) throws -> [[UInt8]] {
+    func page(_ stored: [[UInt8]], isLast: Bool, in rows: StagedRows, over found: FoundRows) throws -> [[UInt8]] {
         func isAsStored(_ key: [UInt8]) throws -> Bool {
             guard !rows.isCleared, let state = try rows.state(of: key), let before = try found.state(of: key) else { return false }
             return state.kind == before.kind

@@ -24,7 +24,7 @@ final class ProcedureRun {
     private lazy var sources: [Bytes: Procedure.Source] = Dictionary(procedure.sources.map { ($0.hash, $0) }) { first, _ in first }
 
     private let found: FoundRows
-    private var rows: StagedRows<FoundRows>
+    private var rows: StagedRows
     private var mutations: [Mutation] = []
     private var publications: [Publication] = []
     /// The approximate size of `mutations` and `publications`.
@@ -43,6 +43,8 @@ final class ProcedureRun {
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
 
+    /// Without its key. The longest is a collection's row.
+    private static let expectedRowBytesMax: Int = 512
     // A step is about one instruction of Lua.
     private static let requestSteps: Int = 300
     private static let bytesOfStep: Int = 16
@@ -86,18 +88,23 @@ final class ProcedureRun {
             try? checkMemory(reply.readableBytes)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
-        let transaction = Transaction(
-            conditions: procedure.watched, expected: found.expected, commands: mutations.map { .mutation($0) },
-            reply: ProcedureReply(publications: publications, reply: Array(reply.readableBytesView)).bytes)
-        let (byteCount, bound) = (Command.mutation(.transaction(transaction)).byteCount, engine.parser.commandBytesMax)
-        guard byteCount <= bound else {
-            return ended(
-                with:
-                    "-ERR what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound): nothing was written\r\n"
-            )
-        }
-        let written = rows.changedRows.map { key, row in (key, row.map { FoundRow(content: $0.content, expiresAt: $0.expiresAt) }) }
-        return ProcedureResult(transaction: transaction, written: written, deletesAll: deletesAll)
+        let effects = Transaction(
+            conditions: procedure.watched, commands: mutations.map { .mutation($0) },
+            reply: ProcedureReply(publications: publications, reply: reply.getBytes(at: 0, length: reply.readableBytes) ?? []).bytes)
+        let all = found.all
+        let result = ProcedureResult(
+            transaction: effects, found: all,
+            written: rows.changedRows.map { key, row in (key, row.map { FoundRow(content: $0.content, expiresAt: $0.expiresAt) }) },
+            changes: rows.changes, deletesAll: deletesAll)
+        let bound = engine.parser.commandBytesMax
+        // The exact size needs the hashes of long values.
+        let roughCount = all.reduce(Command.mutation(.transaction(effects)).byteCount) { $0 + $1.key.count + Self.expectedRowBytesMax }
+        let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transaction)).byteCount
+        guard byteCount > bound else { return result }
+        return ended(
+            with:
+                "-ERR what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound): nothing was written\r\n"
+        )
     }
 
     private func ended(with reply: String) -> ProcedureResult {

@@ -102,10 +102,10 @@ package struct StateMachine: Hashable, Sendable {
         OperationContext(slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, answerBytesMax: answerBytesMax)
     }
 
-    private func stage(_ write: AnyWrite, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedRows<MemoryRows>) {
+    private func stage(_ write: AnyWrite, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedChanges) {
         var staged = StagedRows(over: rows)
         let outcome = try perform(write, slot: slot, on: &staged)
-        return (outcome, staged.withoutBase())
+        return (outcome, staged.changes)
     }
 
     /// A key may have been written again since the leader found it (docs/protocol.md, "Expiry").
@@ -201,9 +201,7 @@ package struct StateMachine: Hashable, Sendable {
         return .transaction(outcomes)
     }
 
-    /// The changes come without their base. Otherwise the commit would copy all that the table has in memory.
-    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedRows<MemoryRows>?)
-    {
+    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedChanges?) {
         var staged = StagedRows(over: rows, at: transaction.premises?.time)
         var outcomes: [Outcome] = []
         var byteCount = 0
@@ -220,7 +218,7 @@ package struct StateMachine: Hashable, Sendable {
             guard byteCount <= min(Outcome.transactionBytesMax, answerBytesMax) else { return (.failed(.answersTooLarge), nil) }
             outcomes.append(outcome)
         }
-        return (transaction.reply.map { .value($0) } ?? .transaction(outcomes), staged.withoutBase())
+        return (transaction.reply.map { .value($0) } ?? .transaction(outcomes), staged.changes)
     }
 
     private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {

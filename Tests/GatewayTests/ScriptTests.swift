@@ -216,6 +216,20 @@ struct ScriptShard {
         #expect(try shard.reply(try shard.run(Procedure(requests: [words.map { Array($0.utf8) }], keys: []))) == reply)
     }
 
+    /// Each of these ends within the time limit, so only the steps can stop it.
+    @Test(arguments: [
+        ("return redis.call('INCR', 'a')", true), ("for i = 1, 20000 do end", false),
+        ("for i = 1, 50 do redis.pcall('INCR', 'a') end", false), ("return #string.rep('x', 1000000)", false),
+        ("return redis.pcall('DBSIZE')", false),
+    ])
+    func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
+        let shard = try ScriptShard()
+        let port = try #require(shard.engine.port(for: [shard.shard], on: shard.eventLoop).quick)
+        let procedure = Procedure(requests: [["EVAL", script, "0"].map { Array($0.utf8) }], keys: [])
+        let result = port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000))
+        #expect((result?.isStopped == false) == isDone)
+    }
+
     @Test func aScriptCanDoNoMoreThanItsUser() throws {
         let shard = try ScriptShard()
         let denied = Mutex<[String]>([])

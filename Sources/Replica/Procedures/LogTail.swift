@@ -139,6 +139,18 @@ final class LogTail {
         }
     }
 
+    /// Stages the last entry without carrying it out again. It holds the effects of a script that has just run.
+    func stageLast(_ changes: StagedChanges) throws {
+        let offset = entries.count - 1
+        // A command may name a key that it has not looked at.
+        guard entries[offset].keys.allSatisfy({ byKey[$0]?.unstaged.count == 1 }) else { return }
+        entries[offset].isStaged = true
+        for key in entries[offset].keys { byKey[key] = KeyEntries(lastStaged: firstIndex + offset) }
+        var rows = table
+        rows.stepsLeft = .max / 2
+        try changes.commit(to: &rows, slot: 0)
+    }
+
     private func stage(entryAt offset: Int, _ machine: inout StateMachine) throws {
         var rows = table
         (rows.time, rows.stepsLeft) = (max(entries[offset].time, table.base.time), stepsMax)

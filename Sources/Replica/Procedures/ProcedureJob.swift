@@ -10,8 +10,8 @@ final class ProcedureJob: TableJob, @unchecked Sendable {
     enum Verdict {
         /// The log gets this command.
         case entry([UInt8])
-        /// It has written nothing, and has seen only applied rows. Without a lease the log gets `orElse`.
-        case read(reply: Bytes, orElse: SessionCommand)
+        /// It has written nothing, and has seen only applied rows. If that does not make it a read, the log gets `orElse`.
+        case read(reply: Bytes, orElse: () -> SessionCommand)
         /// It has to run on its own thread. The later commands of its session were left out.
         case slow
     }
@@ -81,13 +81,15 @@ final class ProcedureJob: TableJob, @unchecked Sendable {
             tail.append(entry, number: number, isCarriedOut: false)
             return .entry(entry.bytes)
         }
-        guard let (effects, rows) = try run(call.procedure, at: time, showsOnlyApplied: false, machine) else { return .slow }
-        let entry = call.entry(effects, rows.premises, at: .third)
-        if let reply = try reply(asRead: call.procedure, effects, rows, machine) {
+        guard let (result, rows) = try run(call.procedure, at: time, showsOnlyApplied: false, machine) else { return .slow }
+        if let reply = try reply(asRead: call.procedure, result.effects, rows, machine) {
             tail.pass(call.id)
-            return .read(reply: reply, orElse: entry)
+            return .read(reply: reply) { [premises = rows.premises] in call.entry(result.transaction, premises, at: .third) }
         }
+        let entry = call.entry(result.transaction, rows.premises, at: .third)
         tail.append(entry, number: number, isCarriedOut: true)
+        // The next script will probably need these keys too.
+        if rows.usesUnapplied, !result.effects.isReadOnly, let changes = result.changes { try tail.stageLast(changes) }
         return .entry(entry.bytes)
     }
 
@@ -98,11 +100,11 @@ final class ProcedureJob: TableJob, @unchecked Sendable {
         // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
         guard procedure.position == .first, let (earlier, applied) = try run(procedure, at: rows.time, showsOnlyApplied: true, machine)
         else { return nil }
-        return earlier.isReadOnly && !applied.usesExpiry ? earlier.reply : nil
+        return earlier.effects.isReadOnly && !applied.usesExpiry ? earlier.effects.reply : nil
     }
 
     private func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool, _ machine: StateMachine) throws
-        -> (Transaction, QuickRows)?
+        -> (ProcedureResult, QuickRows)?
     {
         let rows = QuickRows(tail, machine, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
         let result = port.run(procedure, rows: rows)
@@ -110,6 +112,6 @@ final class ProcedureJob: TableJob, @unchecked Sendable {
         usedSteps += stepsMax - tail.table.stepsLeft
         // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
         guard let result, rows.failure == nil, !result.isStopped else { return nil }
-        return (result.transaction, rows)
+        return (result, rows)
     }
 }

@@ -51,19 +51,33 @@ package struct FoundRow: Hashable, Sendable {
 }
 
 package struct ProcedureResult: Sendable {
-    /// What the log gets. It holds the reply.
-    package let transaction: Transaction
+    package typealias KeyRow = (key: Key, row: FoundRow?)
+
+    /// The transaction without the rows that `found` adds.
+    let effects: Transaction
+    private let found: [KeyRow]
     /// The rows that it changes, as they are afterwards.
-    package let written: [(key: [UInt8], row: FoundRow?)]
+    package let written: [KeyRow]
+    /// The same with their elements, if the port has them.
+    let changes: StagedChanges?
     /// It deletes all keys of the shard. Then `written` does not say everything.
     package let deletesAll: Bool
     /// It was stopped, as for its time limit. Its reply rests on nothing that it has read, so it is not run again.
     package let isStopped: Bool
 
-    package init(transaction: Transaction, written: [(key: [UInt8], row: FoundRow?)], deletesAll: Bool, isStopped: Bool = false) {
-        self.isStopped = isStopped
-        self.transaction = transaction
-        self.written = written
-        self.deletesAll = deletesAll
+    /// `found` are rows that the transaction has to expect besides its own.
+    package init(
+        transaction: Transaction, found: [KeyRow] = [], written: [KeyRow], changes: StagedChanges? = nil, deletesAll: Bool,
+        isStopped: Bool = false
+    ) {
+        (effects, self.found, self.written, self.changes) = (transaction, found, written, changes)
+        (self.deletesAll, self.isStopped) = (deletesAll, isStopped)
+    }
+
+    /// What the log gets. It holds the reply. It takes a hash of each long value, which a procedure without an entry is spared.
+    package var transaction: Transaction {
+        let expected = found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) }
+        return Transaction(
+            conditions: effects.conditions, expected: effects.expected + expected, commands: effects.commands, reply: effects.reply)
     }
 }

@@ -113,7 +113,7 @@ final class Procedures {
             switch job.verdicts[proposal.number] {
             case nil: .open
             case .entry(let entry): propose(entry, for: call)
-            case .read(let reply, let entry): hasLease && answer(call, reply) ? .gone : propose(entry.bytes, for: call)
+            case .read(let reply, let entry): hasLease && answer(call, reply) ? .gone : propose(entry().bytes, for: call)
             case .slow: runSlowly(call)
             }
         }

@@ -24,6 +24,12 @@ package final class QuickRows {
         (tail.table.time, tail.table.stepsLeft, tail.table.showsOnlyBase) = (time, stepsMax, showsOnlyApplied)
     }
 
+    /// Over rows that no unapplied command concerns.
+    package convenience init(over rows: any ReadableRows, at time: UInt64, stepsMax: Int) {
+        self.init(LogTail(stepsMax: stepsMax), StateMachine(), at: time, showsOnlyApplied: false, stepsMax: stepsMax)
+        tail.table.base = rows
+    }
+
     /// A step is about one instruction of Lua.
     package func charge(_ steps: Int) throws { try noting { try tail.table.charge(steps) } }
 
