@@ -7,8 +7,8 @@ import Operator
 struct BenchCompare: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "compare",
-        abstract: "Decree, etcd and Redis side by side: throughput, latency, and what the servers take for each operation.",
-        discussion: "Starts each system's servers on this machine (etcd and redis-server where they are installed), with full durability.")
+        abstract: "Decree and other stores side by side: throughput, latency, and what the servers take for each operation.",
+        discussion: "Starts each system's servers on this machine (etcd, Redis, Valkey and Kvrocks if installed), with full durability.")
 
     @OptionGroup var benchmark: Comparison
     @OptionGroup var testbed: TestbedOptions
@@ -19,9 +19,9 @@ struct BenchCompare: ParsableCommand {
 struct BenchRecovery: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "recovery",
-        abstract: "Kill servers under load, and measure what clients see: Decree, etcd and Redis side by side.",
+        abstract: "Kill servers under load, and measure what clients see: Decree and other stores side by side.",
         discussion: """
-            Starts each system's servers on this machine (etcd and redis-server where they are installed), with full durability. Scenarios: \
+            Starts each system's servers on this machine (etcd, Redis, Valkey and Kvrocks if installed), with full durability. Scenarios: \
             all (everything killed), leader (killed), follower (away for a while), wiped (has lost its disk), kills (random ones; \
             counts acknowledged writes that are lost, key by key), rolling (restart of one node after the other).
             """)

@@ -27,7 +27,7 @@ package final class ScriptEngine: Sendable {
     /// Compiles scripts and loads libraries.
     let thread: any ScriptThread
     private let makeThread: @Sendable () -> any ScriptThread
-    private let idleMachines: Mutex<[ScriptMachine]> = Mutex([])
+    private let idleMachines: Mutex<[SharedMachine]> = Mutex([])
     private let commandPort: Mutex<any CommandPort>
     private let running = Atomic(0)
     /// Counts the requests to end what is running.
@@ -68,10 +68,10 @@ package final class ScriptEngine: Sendable {
     /// The machines keep a library's compiled source by this.
     func hash(ofLibrary source: Bytes) -> Bytes { libraries.insert(source).hash }
 
-    private func withMachine<Value>(_ body: (ScriptMachine) -> Value) -> Value {
-        let machine = idleMachines.withLock { $0.popLast() } ?? ScriptMachine(memoryMax: memoryMax)
-        defer { idleMachines.withLock { if $0.count < Self.idleMachinesMax { $0.append(machine) } } }
-        return body(machine)
+    private func withMachine<Value: Sendable>(_ body: (ScriptMachine) -> Value) -> Value {
+        let shared = idleMachines.withLock { $0.popLast() } ?? SharedMachine(memoryMax: memoryMax)
+        defer { idleMachines.withLock { if $0.count < Self.idleMachinesMax { $0.append(shared) } } }
+        return shared.machine.withLock { body($0) }
     }
 
     fileprivate func run(_ procedure: Procedure, _ keys: [KeyRange], _ rows: QuickRows) -> ProcedureResult? {
@@ -98,6 +98,12 @@ package final class ScriptEngine: Sendable {
     package func port(for shards: [ShardDescription], on eventLoop: any EventLoop) -> any ProcedurePort {
         ShardScripts(engine: self, keys: shards.map(\.keys), thread: makeThread(), eventLoop: eventLoop)
     }
+}
+
+private final class SharedMachine: Sendable {
+    let machine: Mutex<ScriptMachine>
+
+    init(memoryMax: Int) { machine = Mutex(ScriptMachine(memoryMax: memoryMax)) }
 }
 
 private final class ShardScripts: ProcedurePort, QuickProcedurePort {

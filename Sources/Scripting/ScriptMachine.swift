@@ -21,8 +21,8 @@ protocol ScriptCaller: AnyObject {
     func shouldStop(after steps: Int) -> Bool
 }
 
-/// Lua 5.1, as scripts for Redis know it. One thread at a time takes it from the engine.
-final class ScriptMachine: @unchecked Sendable {
+/// Lua 5.1, as scripts for Redis know it. Confined to one thread at a time.
+final class ScriptMachine {
     enum End {
         /// In RESP. It may be an error.
         case reply([UInt8])

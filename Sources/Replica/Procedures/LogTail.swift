@@ -8,7 +8,27 @@ import ShardState
 ///
 /// This is a forecast, and safety does not rest on it: a script's effects name the rows that it has found.
 final class LogTail {
-    private struct Entry {
+    /// What outlasts a job.
+    struct Memory: Sendable {
+        fileprivate var log: Log = Log()
+        fileprivate var table: StagedTable.Memory = StagedTable.Memory()
+
+        static var empty: Memory { Memory() }
+    }
+
+    fileprivate struct Log {
+        var entries: Deque<Entry> = []
+        /// The index of `entries.first`.
+        var firstIndex: Int = 0
+        var restartedAt: Int = 0
+        var byKey: [Key: KeyEntries] = [:]
+        var lastFlush: Int = -1
+        /// Each session's last command that will take effect, or has been answered without an entry.
+        var lastSequences: [SessionID: UInt64] = [:]
+        var time: UInt64 = 0
+    }
+
+    fileprivate struct Entry {
         /// `Proposal.number`.
         let number: UInt64
         let command: SessionCommand
@@ -21,7 +41,7 @@ final class LogTail {
     }
 
     /// The indexes of the entries that name one key. Those that are staged come first.
-    private struct KeyEntries {
+    fileprivate struct KeyEntries {
         var lastStaged: Int = -1
         var unstaged: Deque<Int> = []
     }
@@ -30,20 +50,18 @@ final class LogTail {
     /// many entries, or after as many as there are, which at most doubles the work.
     private static let entriesBetweenRestartsMin: Int = 256
 
-    let table: StagedTable = StagedTable()
+    let table: StagedTable
     private let stepsMax: Int
-    private var entries: Deque<Entry> = []
-    /// The index of `entries.first`.
-    private var firstIndex: Int = 0
-    private var restartedAt: Int = 0
-    private var byKey: [Key: KeyEntries] = [:]
-    private var lastFlush: Int = -1
-    /// Each session's last command that will take effect, or has been answered without an entry.
-    private var lastSequences: [SessionID: UInt64] = [:]
-    /// The log's time after all entries.
-    private(set) var time: UInt64 = 0
+    private var log: Log
 
-    init(stepsMax: Int) { self.stepsMax = stepsMax }
+    init(_ memory: Memory, over rows: any ReadableRows, stepsMax: Int) {
+        (log, table, self.stepsMax) = (memory.log, StagedTable(memory.table, over: rows), stepsMax)
+    }
+
+    var memory: Memory { Memory(log: log, table: table.memory) }
+
+    /// The log's time after all entries.
+    var time: UInt64 { log.time }
 
     /// Whether a command will be carried out. A duplicate is not, and neither is a command behind one that is not.
     /// The leader has answered some of the session's procedures up to `unloggedUpTo` without an entry.
@@ -51,27 +69,27 @@ final class LogTail {
         -> Bool
     {
         guard let kept = sessions.session(id.session)?.kept else { return false }
-        let (last, base) = (lastSequences[id.session] ?? 0, max(kept.base, answeredBelow))
+        let (last, base) = (log.lastSequences[id.session] ?? 0, max(kept.base, answeredBelow))
         guard id.sequence > last, id.sequence >= base, kept[id.sequence] == nil else { return false }
         return previous < base || previous <= max(last, unloggedUpTo) || kept[previous] != nil
     }
 
     /// The procedure has run, and has no effects.
-    func pass(_ id: UnappliedEffects.CommandID) { lastSequences[id.session] = id.sequence }
+    func pass(_ id: UnappliedEffects.CommandID) { log.lastSequences[id.session] = id.sequence }
 
     /// Even a command that is not carried out advances the log's time.
     func append(_ command: SessionCommand, number: UInt64, isCarriedOut: Bool) {
-        time = max(time, command.time)
+        log.time = max(time, command.time)
         guard isCarriedOut else { return }
-        if command.session != .none { lastSequences[command.session] = command.sequence }
-        let index = firstIndex + entries.count
-        if command.mutation.isFlush { lastFlush = index }
+        if command.session != .none { log.lastSequences[command.session] = command.sequence }
+        let index = log.firstIndex + log.entries.count
+        if command.mutation.isFlush { log.lastFlush = index }
         var keys: [Key] = []
-        for key in Self.keys(of: command.mutation) where byKey[key]?.unstaged.last != index {
-            byKey[key, default: KeyEntries()].unstaged.append(index)
+        for key in Self.keys(of: command.mutation) where log.byKey[key]?.unstaged.last != index {
+            log.byKey[key, default: KeyEntries()].unstaged.append(index)
             keys.append(key)
         }
-        entries.append(Entry(number: number, command: command, time: time, keys: keys))
+        log.entries.append(Entry(number: number, command: command, time: time, keys: keys))
     }
 
     /// None for a command that changes no row that a script can see.
@@ -85,54 +103,54 @@ final class LogTail {
 
     /// The table has applied the entries below this number.
     func forget(below number: UInt64) {
-        while let entry = entries.first, entry.number < number {
+        while let entry = log.entries.first, entry.number < number {
             for key in entry.keys { forgetFirstEntry(of: key) }
-            entries.removeFirst()
-            firstIndex += 1
+            log.entries.removeFirst()
+            log.firstIndex += 1
         }
-        if firstIndex - restartedAt > max(Self.entriesBetweenRestartsMin, entries.count) { restart() }
+        if log.firstIndex - log.restartedAt > max(Self.entriesBetweenRestartsMin, log.entries.count) { restart() }
     }
 
     private func forgetFirstEntry(of key: Key) {
-        guard let position = byKey.index(forKey: key), byKey.values[position].lastStaged <= firstIndex else { return }
+        guard let position = log.byKey.index(forKey: key), log.byKey.values[position].lastStaged <= log.firstIndex else { return }
         table.forget(key)
-        if byKey.values[position].unstaged.first == firstIndex { byKey.values[position].unstaged.removeFirst() }
-        if byKey.values[position].unstaged.isEmpty { byKey.remove(at: position) }
+        if log.byKey.values[position].unstaged.first == log.firstIndex { log.byKey.values[position].unstaged.removeFirst() }
+        if log.byKey.values[position].unstaged.isEmpty { log.byKey.remove(at: position) }
     }
 
     private func restart() {
         table.forgetAll()
-        (byKey, restartedAt) = ([:], firstIndex)
-        for offset in entries.indices {
-            entries[offset].isStaged = false
-            for key in entries[offset].keys { byKey[key, default: KeyEntries()].unstaged.append(firstIndex + offset) }
+        (log.byKey, log.restartedAt) = ([:], log.firstIndex)
+        for offset in log.entries.indices {
+            log.entries[offset].isStaged = false
+            for key in log.entries[offset].keys { log.byKey[key, default: KeyEntries()].unstaged.append(log.firstIndex + offset) }
         }
     }
 
     /// Whether an unapplied command may change the key.
-    func concerns(_ key: Key) -> Bool { lastFlush >= firstIndex || byKey[key] != nil }
+    func concerns(_ key: Key) -> Bool { log.lastFlush >= log.firstIndex || log.byKey[key] != nil }
 
     /// Stages the entries that name the key, and the earlier ones of the other keys that those name.
     func stage(_ key: Key, _ machine: inout StateMachine) throws {
-        guard lastFlush < firstIndex else { throw NeedsOwnThread() }
+        guard log.lastFlush < log.firstIndex else { throw NeedsOwnThread() }
         var wanted: [(key: Key, through: Int)] = [(key, .max)]
         var indexes: [Int] = []
-        while let (key, through) = wanted.popLast(), let position = byKey.index(forKey: key) {
-            while let index = byKey.values[position].unstaged.first, index <= through {
-                byKey.values[position].unstaged.removeFirst()
-                byKey.values[position].lastStaged = index
-                guard !entries[index - firstIndex].isStaged else { continue }
-                entries[index - firstIndex].isStaged = true
+        while let (key, through) = wanted.popLast(), let position = log.byKey.index(forKey: key) {
+            while let index = log.byKey.values[position].unstaged.first, index <= through {
+                log.byKey.values[position].unstaged.removeFirst()
+                log.byKey.values[position].lastStaged = index
+                guard !log.entries[index - log.firstIndex].isStaged else { continue }
+                log.entries[index - log.firstIndex].isStaged = true
                 indexes.append(index)
-                for other in entries[index - firstIndex].keys where other != key { wanted.append((other, index)) }
+                for other in log.entries[index - log.firstIndex].keys where other != key { wanted.append((other, index)) }
             }
         }
         // The table will soon do the same work, so the script is not charged for it.
         let (time, stepsLeft) = (table.time, table.stepsLeft)
         defer { (table.time, table.stepsLeft) = (time, stepsLeft) }
         do {
-            guard !indexes.contains(where: { entries[$0 - firstIndex].isTooLarge }) else { throw NeedsOwnThread() }
-            for index in indexes.sorted() { try stage(entryAt: index - firstIndex, &machine) }
+            guard !indexes.contains(where: { log.entries[$0 - log.firstIndex].isTooLarge }) else { throw NeedsOwnThread() }
+            for index in indexes.sorted() { try stage(entryAt: index - log.firstIndex, &machine) }
         } catch {
             restart()
             throw error
@@ -141,11 +159,11 @@ final class LogTail {
 
     /// Stages the last entry without carrying it out again. It holds the effects of a script that has just run.
     func stageLast(_ changes: StagedChanges) throws {
-        let offset = entries.count - 1
+        let offset = log.entries.count - 1
         // A command may name a key that it has not looked at.
-        guard entries[offset].keys.allSatisfy({ byKey[$0]?.unstaged.count == 1 }) else { return }
-        entries[offset].isStaged = true
-        for key in entries[offset].keys { byKey[key] = KeyEntries(lastStaged: firstIndex + offset) }
+        guard log.entries[offset].keys.allSatisfy({ log.byKey[$0]?.unstaged.count == 1 }) else { return }
+        log.entries[offset].isStaged = true
+        for key in log.entries[offset].keys { log.byKey[key] = KeyEntries(lastStaged: log.firstIndex + offset) }
         var rows = table
         rows.stepsLeft = .max / 2
         try changes.commit(to: &rows, slot: 0)
@@ -153,8 +171,8 @@ final class LogTail {
 
     private func stage(entryAt offset: Int, _ machine: inout StateMachine) throws {
         var rows = table
-        (rows.time, rows.stepsLeft) = (max(entries[offset].time, table.base.time), stepsMax)
-        defer { entries[offset].isTooLarge = rows.stepsLeft < 0 }
-        _ = try machine.perform(entries[offset].command, slot: 0, on: &rows)
+        (rows.time, rows.stepsLeft) = (max(log.entries[offset].time, table.base.time), stepsMax)
+        defer { log.entries[offset].isTooLarge = rows.stepsLeft < 0 }
+        _ = try machine.perform(log.entries[offset].command, slot: 0, on: &rows)
     }
 }

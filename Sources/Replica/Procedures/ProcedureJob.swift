@@ -2,16 +2,15 @@ import Commands
 internal import Paxos
 import Rows
 import ShardState
+import Synchronization
 
 /// Runs the next procedures of a leader's queue on the table's thread, each behind the commands that come before it in the log.
-///
-/// The event loop makes one job at a time, and reads its results only after `jobDone`. So the job's state needs no lock.
-final class ProcedureJob: TableJob, @unchecked Sendable {
-    enum Verdict {
+final class ProcedureJob: TableJob {
+    enum Verdict: Sendable {
         /// The log gets this command.
         case entry([UInt8])
         /// It has written nothing, and has seen only applied rows. If that does not make it a read, the log gets `orElse`.
-        case read(reply: Bytes, orElse: () -> SessionCommand)
+        case read(reply: Bytes, orElse: @Sendable () -> SessionCommand)
         /// It has to run on its own thread. The later commands of its session were left out.
         case slow
     }
@@ -29,27 +28,53 @@ final class ProcedureJob: TableJob, @unchecked Sendable {
         let conflicts: [SessionID: UInt64]
     }
 
-    let tail: LogTail
-    /// By the procedure's `Proposal.number`.
-    private(set) var verdicts: [UInt64: Verdict] = [:]
-    /// The number of the last proposal that the job has come to.
-    private(set) var reached: UInt64 = 0
+    struct Result {
+        let tail: LogTail.Memory
+        /// By the procedure's `Proposal.number`.
+        var verdicts: [UInt64: Verdict] = [:]
+        /// The number of the last proposal that the job has come to.
+        var reached: UInt64 = 0
+    }
 
     private let proposals: [Proposal]
     private let moment: Moment
     private let port: any QuickProcedurePort
     private let stepsMax: Int
-    private var usedSteps: Int = 0
+    /// Before the run it has only the tail. It is taken out and put back, so that the tail is never copied.
+    private let result: Mutex<Result?>
 
     /// `proposals` are those that `tail` does not know yet.
-    init(_ proposals: [Proposal], over tail: LogTail, at moment: Moment, port: any QuickProcedurePort, stepsMax: Int) {
-        (self.proposals, self.tail, self.moment, self.port, self.stepsMax) = (proposals, tail, moment, port, stepsMax)
+    init(_ proposals: [Proposal], over tail: LogTail.Memory, at moment: Moment, port: any QuickProcedurePort, stepsMax: Int) {
+        (self.proposals, self.moment, self.port, self.stepsMax) = (proposals, moment, port, stepsMax)
+        result = Mutex(Result(tail: tail))
     }
 
+    /// To be called after `jobDone`.
+    func takeResult() -> Result { result.withLock { $0.take() } ?? Result(tail: .empty) }
+
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws {
-        tail.table.base = rows
-        defer { tail.table.base = MemoryRows() }
+        var run = Run(
+            tail: LogTail(takeResult().tail, over: rows, stepsMax: stepsMax), machine: machine, moment: moment, port: port,
+            stepsMax: stepsMax)
+        let done = try run.result(of: proposals)
+        result.withLock { $0 = done }
+    }
+}
+
+/// A job while it has the rows.
+private struct Run {
+    typealias Verdict = ProcedureJob.Verdict
+
+    let tail: LogTail
+    let machine: StateMachine
+    let moment: ProcedureJob.Moment
+    let port: any QuickProcedurePort
+    let stepsMax: Int
+    var usedSteps: Int = 0
+
+    mutating func result(of proposals: [Proposal]) throws -> ProcedureJob.Result {
         tail.forget(below: moment.appliedBelow)
+        var (verdicts, reached): ([UInt64: Verdict], UInt64) = ([:], 0)
         var slowSessions: [SessionID] = []
         for proposal in proposals {
             // Entries and reads wait for the table meanwhile.
@@ -57,32 +82,33 @@ final class ProcedureJob: TableJob, @unchecked Sendable {
             reached = proposal.number
             guard !slowSessions.contains(proposal.session) else { continue }
             if let call = proposal.call {
-                let verdict = try run(call, number: proposal.number, machine)
+                let verdict = try run(call, number: proposal.number)
                 if case .slow = verdict { slowSessions.append(proposal.session) }
                 verdicts[proposal.number] = verdict
             } else if let command = try? SessionCommand(bytes: proposal.command) {
                 let id = UnappliedEffects.CommandID(session: command.session, sequence: command.sequence)
-                let isCarriedOut = id.session == .none || isNext(id, command.previous, command.answeredBelow, machine)
+                let isCarriedOut = id.session == .none || isNext(id, command.previous, command.answeredBelow)
                 tail.append(command, number: proposal.number, isCarriedOut: isCarriedOut)
             }
         }
+        return ProcedureJob.Result(tail: tail.memory, verdicts: verdicts, reached: reached)
     }
 
-    private func isNext(_ id: UnappliedEffects.CommandID, _ previous: UInt64, _ answeredBelow: UInt64, _ machine: StateMachine) -> Bool {
+    private func isNext(_ id: UnappliedEffects.CommandID, _ previous: UInt64, _ answeredBelow: UInt64) -> Bool {
         tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: moment.unloggedUpTo[id.session] ?? 0, machine.sessions)
     }
 
-    private func run(_ call: ProcedureCall, number: UInt64, _ machine: StateMachine) throws -> Verdict {
+    private mutating func run(_ call: ProcedureCall, number: UInt64) throws -> Verdict {
         // The forecast was wrong for it once, and might be again.
         guard moment.conflicts[call.id.session] != call.id.sequence else { return .slow }
         let time = max(moment.time, tail.time, tail.table.base.time)
-        guard isNext(call.id, call.previous, call.answeredBelow, machine) else {
+        guard isNext(call.id, call.previous, call.answeredBelow) else {
             let entry = call.entry(call.noEffects(), Premises(time: time), at: .third)
             tail.append(entry, number: number, isCarriedOut: false)
             return .entry(entry.bytes)
         }
-        guard let (result, rows) = try run(call.procedure, at: time, showsOnlyApplied: false, machine) else { return .slow }
-        if let reply = try reply(asRead: call.procedure, result.effects, rows, machine) {
+        guard let (result, rows) = try run(call.procedure, at: time, showsOnlyApplied: false) else { return .slow }
+        if let reply = try reply(asRead: call.procedure, result.effects, rows) {
             tail.pass(call.id)
             return .read(reply: reply) { [premises = rows.premises] in call.entry(result.transaction, premises, at: .third) }
         }
@@ -94,16 +120,16 @@ final class ProcedureJob: TableJob, @unchecked Sendable {
     }
 
     /// Nil if the procedure needs an entry. An unapplied command may yet fail, so a reply without an entry must not rest on one.
-    private func reply(asRead procedure: Procedure, _ effects: Transaction, _ rows: QuickRows, _ machine: StateMachine) throws -> Bytes? {
+    private mutating func reply(asRead procedure: Procedure, _ effects: Transaction, _ rows: QuickRows) throws -> Bytes? {
         guard procedure.isFirstAttempt, moment.isTableCurrent, effects.isReadOnly, !rows.usesExpiry else { return nil }
         guard rows.usesUnapplied else { return effects.reply }
         // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
-        guard procedure.position == .first, let (earlier, applied) = try run(procedure, at: rows.time, showsOnlyApplied: true, machine)
+        guard procedure.position == .first, let (earlier, applied) = try run(procedure, at: rows.time, showsOnlyApplied: true)
         else { return nil }
         return earlier.effects.isReadOnly && !applied.usesExpiry ? earlier.effects.reply : nil
     }
 
-    private func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool, _ machine: StateMachine) throws
+    private mutating func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool) throws
         -> (ProcedureResult, QuickRows)?
     {
         let rows = QuickRows(tail, machine, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)

@@ -15,8 +15,8 @@ final class Procedures {
     private let slow: SlowProcedures
 
     private var ballot: Ballot?
-    /// Nil while it would know no proposal, and after it has been wrong.
-    private var tail: LogTail?
+    /// Nil while it would know no proposal, and after it has been wrong. Empty while a job has it.
+    private var tail: LogTail.Memory?
     private var job: (job: ProcedureJob, ballot: Ballot?)?
     private var unloggedUpTo: [SessionID: UInt64] = [:]
     /// Each session's first command that has failed as out of order, until it has an outcome.
@@ -99,8 +99,8 @@ final class Procedures {
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
             time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, unloggedUpTo: unloggedUpTo, conflicts: conflicts)
-        let next = ProcedureJob(proposals, over: tail ?? LogTail(stepsMax: stepsMax), at: moment, port: quick, stepsMax: stepsMax)
-        (job, tail) = ((next, ballot), next.tail)
+        let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: quick, stepsMax: stepsMax)
+        (job, tail) = ((next, ballot), .empty)
         table.run(next)
     }
 
@@ -109,8 +109,10 @@ final class Procedures {
         // The lease counts only if it holds after the rows were read.
         let hasLease = replica.nowUnderLease != nil
         guard followLeader(), ballot == self.ballot else { return }
-        replica.proposals.resolve(reached: job.reached) { proposal, call in
-            switch job.verdicts[proposal.number] {
+        let result = job.takeResult()
+        if tail != nil { tail = result.tail }
+        replica.proposals.resolve(reached: result.reached) { proposal, call in
+            switch result.verdicts[proposal.number] {
             case nil: .open
             case .entry(let entry): propose(entry, for: call)
             case .read(let reply, let entry): hasLease && answer(call, reply) ? .gone : propose(entry().bytes, for: call)

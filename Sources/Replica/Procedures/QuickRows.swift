@@ -26,8 +26,7 @@ package final class QuickRows {
 
     /// Over rows that no unapplied command concerns.
     package convenience init(over rows: any ReadableRows, at time: UInt64, stepsMax: Int) {
-        self.init(LogTail(stepsMax: stepsMax), StateMachine(), at: time, showsOnlyApplied: false, stepsMax: stepsMax)
-        tail.table.base = rows
+        self.init(LogTail(.empty, over: rows, stepsMax: stepsMax), StateMachine(), at: time, showsOnlyApplied: false, stepsMax: stepsMax)
     }
 
     /// A step is about one instruction of Lua.

@@ -8,29 +8,37 @@ struct NeedsOwnThread: Error {}
 /// A table's rows, and over them what unapplied commands will make of some keys. Each call costs steps, and throws `NeedsOwnThread` once
 /// there are none left. Confined to the table's thread.
 final class StagedTable: Rows {
-    /// The applied rows while a job runs, and no rows otherwise.
-    var base: any ReadableRows = MemoryRows()
+    /// What outlasts a job.
+    struct Memory: Sendable {
+        /// Nil for a key that will not exist.
+        fileprivate var rows: [Key: FoundRow?] = [:]
+        fileprivate var elements: [UInt64: SortedMap] = [:]
+        fileprivate var nextCollection: UInt64 = ExpectedRow.firstProvisionalID
+    }
+
+    /// The applied rows.
+    let base: any ReadableRows
+    private(set) var memory: Memory
     var time: UInt64 = 0
     var stepsLeft: Int = 0
     /// Reads ignore what is staged.
     var showsOnlyBase: Bool = false
-
-    /// Nil for a key that will not exist.
-    private var rows: [Key: FoundRow?] = [:]
-    private var elements: [UInt64: SortedMap] = [:]
-    private(set) var nextCollection: UInt64 = ExpectedRow.firstProvisionalID
 
     // A step is about one instruction of Lua.
     private static let rowSteps: Int = 100
     private static let elementSteps: Int = 30
     private static let bytesOfStep: Int = 32
 
+    init(_ memory: Memory, over base: any ReadableRows) { (self.memory, self.base) = (memory, base) }
+
+    var nextCollection: UInt64 { memory.nextCollection }
+
     /// The table has caught up with the key's staged commands.
     func forget(_ key: Key) {
-        if case .collection(let collection)? = rows.removeValue(forKey: key)??.content { elements[collection.id] = nil }
+        if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }
     }
 
-    func forgetAll() { (rows, elements) = ([:], [:]) }
+    func forgetAll() { (memory.rows, memory.elements) = ([:], [:]) }
 
     func charge(_ steps: Int) throws(NeedsOwnThread) {
         stepsLeft -= min(steps, stepsLeft + 1)
@@ -42,7 +50,7 @@ final class StagedTable: Rows {
     /// Also a row that has expired after the base's time.
     func row(of key: Key) throws -> FoundRow? {
         try charge(Self.rowSteps)
-        if !showsOnlyBase, let row = rows[key] { return row }
+        if !showsOnlyBase, let row = memory.rows[key] { return row }
         guard let state = try base.state(of: key), let content = try base.content(of: key, state) else { return nil }
         if case .string(let value) = content { try charge(value.count / Self.bytesOfStep) }
         return FoundRow(content: content, expiresAt: state.expiresAt)
@@ -57,13 +65,13 @@ final class StagedTable: Rows {
     /// A staged row has no slot yet, and no client can have watched it.
     func state(of key: Key) throws -> KeyState? {
         try charge(Self.rowSteps)
-        let staged = rows[key].map { row in row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) } }
+        let staged = memory.rows[key].map { row in row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) } }
         return try (staged ?? base.state(of: key)).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         try charge(Self.rowSteps)
-        if !showsOnlyBase, let change = elements[collection]?[subkey] { return change }
+        if !showsOnlyBase, let change = memory.elements[collection]?[subkey] { return change }
         guard collection < ExpectedRow.firstProvisionalID, let value = try base.element(at: subkey, of: collection) else { return nil }
         try charge(value.count / Self.bytesOfStep)
         return value
@@ -73,7 +81,7 @@ final class StagedTable: Rows {
         try charge(Self.rowSteps)
         // A page that is cut short here uses up the steps.
         let limit = min(limit, stepsLeft / Self.elementSteps + 1)
-        let layers = showsOnlyBase ? [] : elements[collection].map { [$0] } ?? []
+        let layers = showsOnlyBase ? [] : memory.elements[collection].map { [$0] } ?? []
         let found = try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
             collection < ExpectedRow.firstProvisionalID ? try base.elements(in: range, of: collection, limit: limit) : []
         }
@@ -93,18 +101,18 @@ final class StagedTable: Rows {
         try charge(value.count / Self.bytesOfStep)
         let expiresAt = try instant(expiry, of: key)
         forget(key)
-        rows[key] = FoundRow(content: .string(value), expiresAt: expiresAt)
+        memory.rows[key] = FoundRow(content: .string(value), expiresAt: expiresAt)
     }
 
     func put(_ key: Key, _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
-        if collection.id == nextCollection { nextCollection += 1 }
+        if collection.id == nextCollection { memory.nextCollection += 1 }
         let expiresAt = try instant(expiry, of: key)
         var stored = collection
         // The row of a hash whose fields expire also holds the key's own expiry, and a script expects the row as it will be stored.
         if collection.kind == .hash, !collection.details.isEmpty {
             stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value) ?? collection
         }
-        rows[key] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
+        memory.rows[key] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
     }
 
     private func instant(_ expiry: Expiry, of key: Key) throws -> UInt64? {
@@ -122,19 +130,19 @@ final class StagedTable: Rows {
         return existed
     }
 
-    func release(_ key: Key) { rows[key] = .some(nil) }
+    func release(_ key: Key) { memory.rows[key] = .some(nil) }
 
     func putElement(_ value: Bytes, at subkey: Bytes, of collection: UInt64) throws {
         try charge(Self.elementSteps)
-        elements[collection, default: SortedMap()].update(value, for: subkey)
+        memory.elements[collection, default: SortedMap()].update(value, for: subkey)
     }
 
     func removeElement(at subkey: Bytes, of collection: UInt64) throws {
         try charge(Self.elementSteps)
-        elements[collection, default: SortedMap()].update(nil, for: subkey)
+        memory.elements[collection, default: SortedMap()].update(nil, for: subkey)
     }
 
-    func removeElements(of collection: Collection) { elements[collection.id] = nil }
+    func removeElements(of collection: Collection) { memory.elements[collection.id] = nil }
 
     // `LogTail` sets the time. It stages neither a flush nor keys that move, which use the others.
     func advance(to time: UInt64) {}
