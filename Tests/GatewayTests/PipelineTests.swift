@@ -105,7 +105,7 @@ import Testing
         let client = try TestClient()
         client.service.answersAtOnce = false
         let reads = try client.countReads()
-        try client.send(request("SET", "a", "1") + request("GET", "a") + request("GET", String(repeating: "k", count: 4000)))
+        try client.send(request("SET", "a", "1") + request("DBSIZE") + request("GET", String(repeating: "k", count: 4000)))
         client.channel.read()
         #expect(reads.count == 1, "little waits")
         try client.send((0..<20).flatMap { _ in request("GET", String(repeating: "k", count: 4000)) })
@@ -223,7 +223,7 @@ import Testing
         let client = try TestClient()
         let idle = try TestClient(beside: client)
         client.service.answersAtOnce = false
-        try client.send("SET a 1\r\nGET a\r\n")
+        try client.send("SET a 1\r\nDBSIZE\r\n")
         var isStopped = false
         GatewayServer(client.gateway).stop().assumeIsolated().whenComplete { _ in isStopped = true }
         client.channel.embeddedEventLoop.run()

@@ -51,7 +51,8 @@ struct UnloggedReads {
         forget(below: answeredBelow, of: session)
         guard let first = reads[session]?.first, first.sequence <= proposal.sequence else { return nil }
         forget(below: first.sequence + 1, of: session)
-        return Self.entry(first, of: session, answeredBelow: answeredBelow)
+        // The proposal itself may be this entry.
+        return first.sequence == proposal.sequence && first.isSentAgain ? nil : Self.entry(first, of: session, answeredBelow: answeredBelow)
     }
 
     private mutating func forget(below sequence: UInt64, of session: SessionID) {
