@@ -59,7 +59,7 @@ extension ClientHandler {
             blocked = command
             command.begin()
         case .acknowledged(let reply): answer(after: .query, action, client) { [reply] }
-        case .publish(let publication) where order.hasWrites && flow.kind == .mutation:
+        case .publish(let publication) where flow.kind == .mutation && order.takesOthers:
             guard let sequence = begin(action, .mutation, .value, client) else { return }
             order.hold(publication, sequence)
         case .publish(let publication): answer(after: .query, action, client) { [.integer(Int64(gateway.publish(publication)))] }
@@ -100,7 +100,7 @@ extension ClientHandler {
     /// Returns false if the read has to take the usual way. With other commands under way, an answer at once would overtake them.
     private func read(_ query: Query, _ form: ReplyForm, _ client: ClientState) -> Bool {
         if flow.underway == 0 {
-            guard let (outcome, shard) = gateway.service.answerAtOnce(query), flow.begin(.query) else { return false }
+            guard let (outcome, shard) = gateway.service.answerAtOnce(.query(query)), flow.begin(.query) else { return false }
             completed(appendSlot(.read, form, client, shard: shard), .outcome(outcome), isQuery: true)
             return true
         }
@@ -112,7 +112,7 @@ extension ClientHandler {
     }
 
     private func kind(ofProcedureFor key: Key?) -> ClientFlow.Kind {
-        flow.underway > 0 && flow.kind == .mutation && order.keepsOrder(key) ? .mutation : .procedure
+        flow.kind == .mutation && order.takesOthers && !order.holdsPublications && order.keepsOrder(key) ? .mutation : .procedure
     }
 
     /// The sequence number of a command's reply; nil where the command must wait.
@@ -177,7 +177,8 @@ extension ClientHandler {
         let watched = client.watched
         let keys = (queued.key.map { [$0] } ?? []) + watched.map(\.key)
         let isLogged = writes || isPlain && !queued.hasScripts && order.logsRead(of: keys)
-        let kind = queued.hasScripts ? kind(ofProcedureFor: keys.first) : isLogged ? .mutation : isPlain ? .query : .alone
+        let mustWait = !isPlain && (!writes || order.holdsPublications)
+        let kind = queued.hasScripts ? kind(ofProcedureFor: keys.first) : mustWait ? .alone : isLogged ? .mutation : .query
         guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }
         client.unwatch()
         if queued.hasScripts {

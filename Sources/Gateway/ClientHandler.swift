@@ -458,6 +458,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         output = ReplyOutput(pieceBytesMax: 0)
         next = nil
         countHeld()
+        order.count(writes: 0)
         stall?.cancel()
         stall = nil
     }

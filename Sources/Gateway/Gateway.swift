@@ -31,6 +31,8 @@ package final class Gateway: LoopMember {
     let info: ServerInfo
     /// The estimate that a client starts with before its first reply.
     var replyEstimate: ReplyEstimate
+    /// Of all connections of this loop, with the commands that go along with them (`PipelineOrder`).
+    var writesUnderway: Int = 0
     package internal(set) var users = Users.everybody
     /// The text of the cluster file with which the node runs, for nodes that join.
     package var clusterFile = ""

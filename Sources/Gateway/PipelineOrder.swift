@@ -1,5 +1,6 @@
 import Commands
 import DequeModule
+import Loops
 import Paxos
 import RESP
 import Replica
@@ -16,6 +17,8 @@ import Synchronization
 final class PipelineOrder {
     /// This many neighbouring reads share an entry. If more end a pipeline, they wait for its writes, and need no entry.
     private static let readsOfEntryMax: Int = 8
+    /// A session takes 8,000 commands, and refuses more. Mixed pipelines use only a part of that, over all clients of the node.
+    private static let writesUnderwayMax: Int = 2048
 
     private unowned let handler: ClientHandler
     // Each with the sequence of its reply. All count as under way in the connection's flow.
@@ -23,20 +26,35 @@ final class PipelineOrder {
     private var procedures: [(procedure: Procedure, sequence: Int)] = []
     private var publications: Deque<(publication: Publication, sequence: Int)> = []
 
+    /// This connection's part of `Gateway.writesUnderway`.
+    private var countedWrites: Int = 0
+
     init(_ handler: ClientHandler) { self.handler = handler }
 
     private var service: any CommandService { handler.gateway.service }
 
     /// Whether writes are under way, or will be once the held procedures are sent.
-    var hasWrites: Bool {
+    private var hasWrites: Bool {
         handler.flow.underway > 0 && (handler.flow.kind == .mutation || handler.flow.underway == procedures.count)
     }
 
+    /// Whether a command of another kind may go along with the writes. Otherwise it waits for them, which slows its client down.
+    var takesOthers: Bool {
+        guard hasWrites else { return false }
+        let gateway = handler.gateway
+        return (gateway.writesUnderway - countedWrites + handler.flow.underway) * gateway.loop.all.count < Self.writesUnderwayMax
+    }
+
+    /// A script or a transaction publishes when it is answered, which would be before the held messages.
+    var holdsPublications: Bool { !publications.isEmpty }
+
     /// Whether a read of these keys goes through the log, behind the writes.
     func logsRead(of keys: @autoclosure () -> [Key]) -> Bool {
-        guard hasWrites else { return false }
+        guard takesOthers else { return false }
         let keys = keys()
-        return !keys.isEmpty && keepsOrder(keys.first) && service.refusal(ofTogether: keys) == nil
+        // Without a table, a large answer would have to fit into a message, and could get lost.
+        guard let first = keys.first, keepsOrder(first), service.hasTable(for: first) else { return false }
+        return service.refusal(ofTogether: keys) == nil
     }
 
     /// Below feature level 3, a procedure that meets a conflict is sent again behind later commands.
@@ -75,6 +93,9 @@ final class PipelineOrder {
         }
         if handler.flow.kind == .mutation {
             send(procedure, at: .amongCommands, sequence)
+        } else if handler.flow.underway == 1, let (outcome, shard) = service.answerAtOnce(.mutation(.procedure(procedure))) {
+            handler.ring.set(shard: shard, of: sequence)
+            Self.finish(.outcome(outcome), sequence, handler)
         } else {
             procedures.append((procedure, sequence))
         }
@@ -82,6 +103,7 @@ final class PipelineOrder {
 
     /// Call this when no further request can be taken at the moment.
     func release() {
+        defer { count(writes: handler.flow.kind == .mutation ? handler.flow.underway : 0) }
         if !procedures.isEmpty { sendProcedures(besides: 0) }
         while let (publication, sequence) = publications.first, handler.ring.isFirst(sequence) {
             publications.removeFirst()
@@ -95,6 +117,12 @@ final class PipelineOrder {
             let shard = service.execute(.command(.query(query))) { [handler] in handler.completed(sequence, $0, isQuery: true) }
             handler.ring.set(shard: shard, of: sequence)
         }
+    }
+
+    /// To be called with 0 once the connection is closed.
+    func count(writes: Int) {
+        handler.gateway.writesUnderway += writes - countedWrites
+        countedWrites = writes
     }
 
     /// `count` procedures that are under way come after the held ones.
@@ -119,15 +147,19 @@ final class PipelineOrder {
         gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
         let shard = service.execute(.command(.mutation(.procedure(procedure)))) { reply in
             gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
-            handler.flow.procedureCount -= 1
-            guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
-                return handler.completed(sequence, reply, isQuery: false)
-            }
-            for publication in answer.publications { _ = gateway.publish(publication) }
-            handler.flow.completed()
-            handler.answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
+            Self.finish(reply, sequence, handler)
         }
         handler.ring.set(shard: shard, of: sequence)
+    }
+
+    private static func finish(_ reply: ServiceReply, _ sequence: Int, _ handler: ClientHandler) {
+        handler.flow.procedureCount -= 1
+        guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
+            return handler.completed(sequence, reply, isQuery: false)
+        }
+        for publication in answer.publications { _ = handler.gateway.publish(publication) }
+        handler.flow.completed()
+        handler.answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
     }
 
     private func log(_ reads: [(query: Query, sequence: Int)]) {

@@ -7,16 +7,20 @@ package import ShardState
 package protocol CommandExecutor: AnyObject {
     /// A feature level that the group is known to have reached; 0 if this node knows none.
     var featureLevel: UInt16 { get }
+    /// Whether this node is known to apply the shard's log. It then gets its outcomes without a message.
+    var hasTable: Bool { get }
 
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void)
-    /// A linearizable answer to a client's short read, if this thread can give it at once. Nothing has happened otherwise.
-    func answerAtOnce(_ query: Query) -> Outcome?
+    /// A linearizable answer to a client's short read, or to a script that is one, if this thread can give it at once. Nothing has happened otherwise.
+    func answerAtOnce(_ command: Command) -> Outcome?
     func reportChanges(_ isWanted: Bool)
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
 }
 
 extension CommandExecutor {
-    package func answerAtOnce(_ query: Query) -> Outcome? { nil }
+    package var hasTable: Bool { false }
+
+    package func answerAtOnce(_ command: Command) -> Outcome? { nil }
 }
 
 /// This node's client of a shard: it sends commands to the leader, retries, and answers each one once. `Routing` implements it.

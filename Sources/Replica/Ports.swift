@@ -41,6 +41,8 @@ package protocol TablePort: AnyObject {
     /// Answers a short read on the caller's thread, as of everything that was handed over. Nil if the table is busy, if the read needs the file or
     /// more than some microseconds, or if the answer would be `expiryPending`. Nothing has happened then.
     func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome?
+    /// The same for any work that only reads. The rows throw where the work is not short, and are valid only during the call.
+    func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
     /// Runs the job on the table's thread, in order with entries and reads; answered by `jobDone`.
     func run(_ job: any TableJob)
     /// Asks for keys that have expired at this time, for the leader to have them deleted; answered by `expiry`. Each key is named once.
@@ -61,6 +63,7 @@ package protocol TableJob: Sendable {
 
 extension TablePort {
     package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { nil }
+    package func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
 
     package func reportChanges(_ isWanted: Bool) {}
 

@@ -23,6 +23,8 @@ final class ProposalQueue {
         case gone
         /// It leaves the queue, and the later commands of its session wait for `resume`.
         case slow
+        /// It leaves the queue, and so do the later commands of its session.
+        case refused
         /// It stays as it is.
         case open
     }
@@ -113,8 +115,12 @@ final class ProposalQueue {
 
     /// Numbers and returns the proposals that `LogTail` does not know, up to the last procedure that no hold keeps back. With `all`, it
     /// knows none.
-    func number(all: Bool) -> [Proposal] {
-        guard let last = queued.prefix(admittedCount ?? queued.count).lastIndex(where: { $0.call != nil }) else { return [] }
+    func number(all: Bool, proceduresMax: Int) -> [Proposal] {
+        var (last, count) = (0, 0)
+        for index in 0..<(admittedCount ?? queued.count) where count < proceduresMax && queued[index].call != nil {
+            (last, count) = (index, count + 1)
+        }
+        guard count > 0 else { return [] }
         var numbered: [Proposal] = []
         func number(_ proposal: inout Proposal) {
             guard all || proposal.number == 0 else { return }
@@ -129,23 +135,28 @@ final class ProposalQueue {
     }
 
     /// Asks what becomes of each procedure, in their order. `LogTail` knows the proposals up to the number `reached`.
-    func resolve(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) {
-        guard let start = queued.firstIndex(where: { $0.call != nil }) else { return }
+    /// Returns the commands behind refused procedures.
+    @discardableResult func resolve(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) -> [Proposal] {
+        guard let start = queued.firstIndex(where: { $0.call != nil }) else { return [] }
+        var refused: [SessionID] = []
         let rest = Array(queued[start...])
         queued.removeLast(rest.count)
         let admitted = admittedCount ?? 0
         for (offset, var proposal) in rest.enumerated() {
             if proposal.number > reached { proposal.number = 0 }
-            if !park(proposal), resolve(&proposal, resolution) {
+            if !park(proposal), resolve(&proposal, resolution, refused: &refused) {
                 queued.append(proposal)
             } else if start + offset < admitted {
                 admittedCount? -= 1
             }
         }
+        return refused.flatMap(removeParked)
     }
 
     /// Returns whether the proposal stays in the queue.
-    private func resolve(_ proposal: inout Proposal, _ resolution: (Proposal, ProcedureCall) -> Resolution) -> Bool {
+    private func resolve(_ proposal: inout Proposal, _ resolution: (Proposal, ProcedureCall) -> Resolution, refused: inout [SessionID])
+        -> Bool
+    {
         guard let call = proposal.call else { return true }
         var entry: [UInt8]?
         switch resolution(proposal, call) {
@@ -153,6 +164,9 @@ final class ProposalQueue {
         case .entry(let command): entry = command
         case .gone: break
         case .slow: parked.append((proposal.session, []))
+        case .refused:
+            parked.append((proposal.session, []))
+            refused.append(proposal.session)
         }
         procedureCount -= 1
         byteCount += (entry?.count ?? 0) - proposal.command.count
@@ -191,6 +205,15 @@ final class ProposalQueue {
     /// The session's slow procedure has ended.
     func resume(_ session: SessionID) {
         if let index = parked.firstIndex(where: { $0.session == session }) { queued += parked.remove(at: index).proposals }
+    }
+
+    /// The session's procedure has been refused. Returns the commands behind it.
+    func removeParked(of session: SessionID) -> [Proposal] {
+        guard let index = parked.firstIndex(where: { $0.session == session }) else { return [] }
+        let removed = Array(parked.remove(at: index).proposals)
+        byteCount -= removed.reduce(0) { $0 + $1.command.count }
+        procedureCount -= removed.count { $0.call != nil }
+        return removed
     }
 
     // MARK: Holds

@@ -136,7 +136,7 @@ final class Replica {
             ? nil : .busy
     }
 
-    /// Refuses a procedure that was taken. The session's later commands fail in the log, since they name it as their `previous`.
+    /// Refuses a procedure that was taken. The caller has to refuse the later commands of its session too.
     func refuse(_ call: ProcedureCall, _ refusal: Refusal) {
         if call.ballot == status.leads { sessions.endRun(of: call.id.session) }
         onAnswer(.refused(call.origin, call.id.session, call.id.sequence, refusal))
@@ -157,7 +157,7 @@ final class Replica {
 
     private func proposeGathered() {
         guard proposals.hasWork else { return }
-        if status.leads == nil { return refuseProposals() }
+        if status.leads == nil { return refuse(proposals.removeAll()) }
         let isNear = isQuorumNear
         guard !status.hasOpenProposals || !isNear else { return }
         let commands = proposals.take(
@@ -165,7 +165,7 @@ final class Replica {
         if !commands.isEmpty { step(.proposed(commands, stamp: timing.stamp)) }
     }
 
-    private var isQuorumNear: Bool {
+    var isQuorumNear: Bool {
         guard let configuration = group.configuration else { return false }
         return pacing.areNear(livePeers.map(\.node), atLeast: configuration.quorum - 1)
     }
@@ -178,10 +178,8 @@ final class Replica {
     }
 
     /// These commands were never proposed, so the refusal is definite.
-    private func refuseProposals() {
-        for proposal in proposals.removeAll() {
-            onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, .notLeader(status.leader?.rawValue)))
-        }
+    func refuse(_ refused: [Proposal]) {
+        for proposal in refused { onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, notLeader)) }
     }
 
     // MARK: Reads
@@ -199,18 +197,23 @@ final class Replica {
     }
 
     /// The same without a queue or another thread. Nil unless this replica has a lease, and its table has the answer in memory.
-    func answerAtOnce(_ query: Query) -> Outcome? {
+    func answerAtOnce(_ query: Query) -> Outcome? { timeForReadAtOnce.flatMap { table.answerAtOnce(query, at: $0) } }
+
+    /// Nil unless the table, as it is now, gives linearizable answers.
+    var timeForReadAtOnce: ReadTime? {
         guard status.isReadable, isTableCurrent, let now = nowUnderLease else { return nil }
         expiry.clientRequested(at: now)
-        return table.answerAtOnce(query, at: readTime(at: now))
+        return readTime(at: now)
     }
 
     /// The present moment, if this replica leads and no other one can.
     var nowUnderLease: Instant? {
-        updateLease()
         watchClocks()
         let now = timing.now
-        return status.leads != nil && readStatus.leaseHolds(at: now) ? now : nil
+        guard status.leads != nil else { return nil }
+        // An update can only extend the lease, and costs more than a read.
+        if !readStatus.leaseHolds(at: now) { updateLease() }
+        return readStatus.leaseHolds(at: now) ? now : nil
     }
 
     /// Reads this replica's table with bounded staleness. Keys expire by the group's time or, with `atLogTime`, by the log's.
@@ -402,7 +405,7 @@ final class Replica {
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
         cachedReadStatus = nil
-        if hasLostBallot { refuseProposals() }
+        if hasLostBallot { refuse(proposals.removeAll()) }
         if let write = output.write {
             if case .proposed = input { proposals.assign(write.entries) }
             log.add(write)

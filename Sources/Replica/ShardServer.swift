@@ -270,6 +270,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     package var featureLevel: UInt16 { replica.status.level.rawValue }
+    package var hasTable: Bool { replica.status.isMember && !replica.isWitness }
 
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         // An older leader would end the stream at a command that it does not know.
@@ -288,9 +289,13 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
-    package func answerAtOnce(_ query: Query) -> Outcome? {
-        guard replica.status.leads != nil, !isHandlingInput, !levelGate.holds(.query(query), replica.status) else { return nil }
-        return replica.answerAtOnce(query)
+    package func answerAtOnce(_ command: Command) -> Outcome? {
+        guard replica.status.leads != nil, !isHandlingInput, !levelGate.holds(command, replica.status) else { return nil }
+        return switch command {
+        case .query(let query): replica.answerAtOnce(query)
+        case .mutation(.procedure(let procedure)): procedures?.answerAtOnce(procedure)
+        case .mutation: nil
+        }
     }
 
     private var blockedClientQueue: BlockedClients {
@@ -350,17 +355,15 @@ package final class ShardServer: CommandExecutor {
 
     /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.
     private func subscribe(_ node: NodeID) {
-        guard appliesCommands else { return }
+        guard hasTable else { return }
         let isNew = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
         updateChangeReporting()
         guard isNew else { return publisher.confirmSubscription(of: node) }
         execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
     }
 
-    private var appliesCommands: Bool { replica.status.isMember && !replica.isWitness }
-
     private func updateChangeReporting() {
-        clients.watchChanges(reportsChanges && !appliesCommands)
+        clients.watchChanges(reportsChanges && !hasTable)
         publisher.updateTable(isNeededLocally: reportsChanges || blockedClients?.isNeeded ?? false || senders.needsChanges)
     }
 

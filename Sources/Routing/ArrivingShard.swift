@@ -23,6 +23,7 @@ final class ArrivingShard: CommandExecutor {
     }
 
     var featureLevel: UInt16 { min(own().featureLevel, route.server.featureLevel) }
+    var hasTable: Bool { own().hasTable && route.server.hasTable }
 
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         switch command {
@@ -51,7 +52,7 @@ final class ArrivingShard: CommandExecutor {
         }
     }
 
-    func answerAtOnce(_ query: Query) -> Outcome? { route.isDirect ? own().answerAtOnce(query) : nil }
+    func answerAtOnce(_ command: Command) -> Outcome? { route.isDirect ? own().answerAtOnce(command) : nil }
 
     func reportChanges(_ isWanted: Bool) { own().reportChanges(isWanted) }
 

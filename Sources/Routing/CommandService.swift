@@ -10,14 +10,16 @@ package protocol CommandService: AnyObject {
     /// Commands whose keys lie in several shards are split if their operation is `SplitsByShard`.
     /// Returns the ordinal of the command's shard; nil if it concerns several or none.
     @discardableResult func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int?
-    /// The answer to a short linearizable read and its shard's ordinal, if this thread can give it at once. Nothing has happened otherwise.
-    func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)?
+    /// What `CommandExecutor.answerAtOnce` gives for the command's shard, and that shard's ordinal.
+    func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     /// Why keys can't be used together in one atomic command; nil if they can.
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure?
     /// A feature level that the shard of this key is known to have reached; 0 if this node knows none. Without a key, that of the first shard.
     func featureLevel(of key: [UInt8]?) -> UInt16
+    /// `CommandExecutor.hasTable` for the shard of this key.
+    func hasTable(for key: [UInt8]) -> Bool
     var shardCount: Int { get }
     /// The least number of other nodes on which an answered write is durable.
     var replicasOfEachWrite: Int { get }
@@ -30,7 +32,7 @@ package protocol CommandService: AnyObject {
 }
 
 extension CommandService {
-    package func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)? { nil }
+    package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? { nil }
 }
 
 package enum ServiceRequest: Hashable, Sendable {

@@ -126,15 +126,17 @@ package final class Router: CommandService {
         return cluster.ordinal(owning: key).map { shards[$0].featureLevel } ?? 0
     }
 
-    package func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)? {
+    package func hasTable(for key: [UInt8]) -> Bool { cluster.ordinal(owning: key).map { shards[$0].hasTable } ?? false }
+
+    package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? {
         let key: Key? =
-            switch (query, query.keys) {
-            case (.get, .one(let key)), (.read, .one(let key)): key
-            case (.read, .several(let keys)) where refusal(ofTogether: keys) == nil: keys.first
-            default: nil
+            switch command.keys {
+            case .one(let key): key
+            case .several(let keys): keys.count == 1 || refusal(ofTogether: keys) == nil ? keys.first : nil
+            case .none: nil
             }
         guard let key, let ordinal = cluster.ordinal(owning: key) else { return nil }
-        return shards[ordinal].answerAtOnce(query).map { ($0, ordinal) }
+        return shards[ordinal].answerAtOnce(command).map { ($0, ordinal) }
     }
 
     /// Commands from now on go to this executor. The earlier one still answers those that it has.

@@ -55,6 +55,8 @@ final class ShardClient {
     private var isNotMember = false
     private var lastLeader: (node: NodeID, until: Instant)?
     private var retryAt: Instant?
+    /// The leader has refused a write for lack of room since the last retry.
+    private var wasDiskFull: Bool = false
 
     typealias Completion = (ServiceReply) -> Void
 
@@ -158,7 +160,7 @@ final class ShardClient {
     private func switchLeader(to leader: NodeID?) {
         guard leader != self.leader else { return }
         self.leader = leader
-        window = .max
+        (window, wasDiskFull) = (.max, false)
         resendAll()
     }
 
@@ -258,6 +260,10 @@ final class ShardClient {
                 write.openAttempts > 1 ? indeterminate : .busy("shard \(shardName) keeps too many unanswered outcomes; try again")
             writes.remove(sequence)?.completion?(.failed(failure))
         case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)
+        case .value(Procedure.diskFullReply) where write.procedure != nil:
+            _ = writes.remove(sequence)
+            growWindow()
+            write.completion?(.failed(diskFull))
         case _ where write.wasOvertaken(outcome):
             _ = writes.remove(sequence)
             guard timing.now < write.deadline else { return write.completion?(.failed(overtaken)) ?? () }
@@ -306,6 +312,7 @@ final class ShardClient {
         if retryAt == nil || sequence < takenBelow { takenBelow = refusal == .busy && sender == leader ? sequence : 0 }
         switch refusal {
         case .busy, .diskFull:
+            if refusal == .diskFull { wasDiskFull = true }
             if write.completion != nil, write.openAttempts == 0 {
                 writes.remove(sequence)?.completion?(.failed(refusal == .busy ? leaderBusy : diskFull))
             }
@@ -421,6 +428,7 @@ final class ShardClient {
         let now = timing.now
         expire(now)
         if let retryAt, now >= retryAt {
+            if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }
             let before = leader
             if isNotMember { leader = lastLeader.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer }
             resendAll(exceptBelow: leader == before ? takenBelow : 0)
@@ -432,6 +440,14 @@ final class ShardClient {
         if isOpen, writes.isEmpty, now >= lastSentAt + keepAliveInterval {
             _ = writes.append(Write(mutation: .keepSession, deadline: .distantFuture, completion: nil))
             sendRun()
+        }
+    }
+
+    /// The leader would refuse them one by one, each at the cost of a retry. A procedure may turn out to need no room.
+    private func refuseWritesThatNeedRoom() {
+        for number in writes.numbers {
+            guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsRoom else { continue }
+            writes.remove(number)?.completion?(.failed(diskFull))
         }
     }
 

@@ -47,6 +47,8 @@ final class ProcedureRun {
     private static let expectedRowBytesMax: Int = 512
     // A step is about one instruction of Lua.
     private static let requestSteps: Int = 300
+    /// For a read whose work may grow faster than its rows. It is more than a script may use on the event loop.
+    private static let costlyReadSteps: Int = 6000
     private static let bytesOfStep: Int = 16
 
     init(
@@ -208,6 +210,7 @@ final class ProcedureRun {
 
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
         try check(.query(query))
+        if case .read(let read) = query, !read.isLinear { try reading { try source.charge(Self.costlyReadSteps) } }
         let outcome = try reading { try stateMachine.answer(query, from: rows, at: time) }
         try checkMemory(outcome.byteCount)
         return outcome

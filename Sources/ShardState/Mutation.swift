@@ -94,7 +94,7 @@ package enum Mutation: Sendable {
     package var hasLongFirstKey: Bool { firstKey.count > SessionCommand.keyBytesMax }
 
     /// False for commands that free room or need none. A leader accepts those while a disk is full.
-    var needsRoom: Bool {
+    package var needsRoom: Bool {
         switch self {
         case .write(let write): !write.operation.onlyRemoves
         case .transaction(let transaction): !transaction.isReadOnly

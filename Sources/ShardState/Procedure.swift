@@ -24,6 +24,9 @@ package struct Procedure: Hashable, Sendable {
         package init(hash: Bytes, text: Bytes?) { (self.hash, self.text) = (hash, text) }
     }
 
+    /// Stands for the reply of a procedure whose writes have found no room. Any other reply has at least one byte.
+    package static let diskFullReply: Bytes = []
+
     /// What the client has watched.
     package let watched: [WatchedKey]
     /// Each with its arguments, as the client has sent them.

@@ -144,6 +144,19 @@ import Testing
         #expect(client.service.requests.map { if case .command(.mutation(.procedure)) = $0 { true } else { false } } == [keyCount > 8])
     }
 
+    /// The dense form is changed in place.
+    @Test func addingToADenseHyperLogLogGivesWhatOneAdditionDoes() throws {
+        let client = try TestClient()
+        let elements = (0..<4000).map { "e\($0)" }
+        for words in [["PFADD", "whole"] + elements, ["PFADD", "parts"] + elements[..<3000], ["PFADD", "parts"] + elements[3000...]] {
+            try client.send(request(words))
+        }
+        #expect(try client.received() == ":1\r\n:1\r\n:1\r\n")
+        #expect(try client.ask("PFADD", "parts", "e7", "e3999") == ":0\r\n")
+        #expect(try client.ask("BITOP", "XOR", "difference", "whole", "parts") == ":12304\r\n")
+        #expect(try client.ask("BITCOUNT", "difference") == ":0\r\n")
+    }
+
     @Test func aScriptLogsTheValueOfAHyperLogLog() throws {
         let script = "for i = 1, 100 do redis.call('PFADD', 'h', string.rep('x', 100000) .. i) end return redis.call('PFADD', 'h', 'short')"
         let (reply, result) = try ScriptShard().evaluate(script)

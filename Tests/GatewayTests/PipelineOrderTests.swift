@@ -1,5 +1,6 @@
 import Commands
 import Gateway
+import NIOCore
 import NIOEmbedded
 import Replica
 import Routing
@@ -36,7 +37,8 @@ import Testing
         ("EVAL x 1 a;EVAL x 1 a", ["first", "behindProcedures"]),
         ("EVAL x 1 a;EVAL x 1 a;SET a 1;EVAL x 1 a", ["amongCommands", "amongCommands", "write", "amongCommands"]),
         ("EVAL x 1 a;GET a;FCALL f 1 a", ["amongCommands", "1 logged", "amongCommands"]),
-        ("SET a 1;PUBLISH c m;SET a 2", ["write", "write"]),
+        ("SET a 1;PUBLISH c m;SET a 2", ["write", "write"]), ("SET a 1;PUBLISH c m;EVAL x 1 a", ["write"]),
+        ("SET a 1;PUBLISH c m;MULTI;SET a 2;PUBLISH c n;EXEC", ["write"]),
         ("GET a;SET a 1", ["read"]), ("SET a 1;DBSIZE", ["write"]), ("SET a 1;PFCOUNT a", ["write"]),
         ("READONLY;SET a 1;GET a", ["write"]),
     ])
@@ -65,6 +67,26 @@ import Testing
         try client.send(lines("EVAL x 1 a"))
         try client.send(lines("EVAL x 1 a;SET a 1"))
         #expect(sent == ["first", "behindProcedures"])
+    }
+
+    @Test func atAWitnessAReadWaitsForTheWrites() throws {
+        client.service.isWitness = true
+        try client.send(lines("SET a 1;GET a"))
+        #expect(sent == ["write"])
+    }
+
+    @Test func mixedPipelinesSlowDownBeforeTheyFillTheSession() throws {
+        // Small replies lower the estimate, which would otherwise be the limit.
+        client.service.answersAtOnce = true
+        try client.send(lines("SET a 1", times: 100))
+        let others = try (0..<5).map { _ in try TestClient(beside: client) }
+        client.service.answersAtOnce = false
+        for other in others { try other.send(lines("SET a 1;GET a", times: 400)) }
+        #expect((2000...2100).contains(client.service.waitingCount))
+        for other in others { other.channel.close(promise: nil) }
+        client.channel.embeddedEventLoop.run()
+        try client.send(lines("SET a 1;GET a"))
+        #expect(sent.suffix(2) == ["write", "1 logged"], "closed connections do not count")
     }
 
     @Test func aReadWhoseAnswerIsLostIsNotInDoubt() throws {

@@ -31,7 +31,9 @@ final class ScriptedService: CommandService {
     /// Whether reads are answered without a request.
     var hasLease = false
 
-    func answerAtOnce(_ query: Query) -> (outcome: Outcome, shard: Int)? { hasLease ? (outcome(of: query), 0) : nil }
+    func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? {
+        if hasLease, case .query(let query) = command { (outcome(of: query), 0) } else { nil }
+    }
 
     /// Executes one of the waiting requests and answers it.
     func answer(_ index: Int = 0) {
@@ -58,6 +60,8 @@ final class ScriptedService: CommandService {
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
     var knownLevel: UInt16 = .max
     func featureLevel(of key: [UInt8]?) -> UInt16 { knownLevel }
+    var isWitness = false
+    func hasTable(for key: [UInt8]) -> Bool { !isWitness }
     var shardCount = 1
     let replicasOfEachWrite = 1
 

@@ -28,8 +28,8 @@ private struct Scripts: QuickProcedurePort {
     }
 }
 
-private func script(_ name: String, _ key: String, _ position: Procedure.Position = .first) -> Procedure {
-    Procedure(requests: [[bytes(name)]], keys: [bytes(key)], position: position)
+private func script(_ name: String, _ key: String, _ position: Procedure.Position? = .first) -> Procedure {
+    Procedure(requests: [[bytes(name), bytes(name)]], keys: [bytes(key)], position: position)
 }
 
 /// A leader with both sessions of its own node open, and one of node 9, whose messages the test writes.
@@ -126,6 +126,15 @@ private final class Leader {
         leader.shard.releaseCommits()
         leader.send(.procedure(script("increment", "first")))
         #expect(leader.shard.commands.count == entries + 1, "the session has no gap")
+    }
+
+    @Test func aScriptThatWasAReadRunsAtOnceUntilItWrites() throws {
+        let leader = try Leader()
+        func atOnce(_ key: String) -> Outcome? { leader.shard.server.answerAtOnce(.mutation(.procedure(script("take", key)))) }
+        #expect(atOnce("none") == nil)
+        leader.send(.procedure(script("take", "none")))
+        #expect([atOnce("none"), atOnce("first"), atOnce("none")] == [.value(bytes("-")), nil, nil])
+        #expect(leader.shard.server.answerAtOnce(.query(.get(key: bytes("first")))) == .value(bytes("2")))
     }
 
     @Test func aScriptWithoutAnEntryShowsNoUnappliedWrite() throws {
@@ -232,6 +241,25 @@ private final class Leader {
         leader.shard.run(for: .milliseconds(50))
         leader.send(.procedure(script("read", "first")))
         #expect(leader.replies == ["DISKFULL", "2"])
+    }
+
+    /// Without a position, as from a node that does not know the feature level.
+    @Test(arguments: [nil, Procedure.Position.amongCommands]) func aFullDiskRefusesEachScriptForCertain(position: Procedure.Position?)
+        throws
+    {
+        let leader = try Leader()
+        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.send(Array(repeating: .procedure(script("increment", "first", position)), count: 20))
+        leader.shard.run(for: .milliseconds(position == nil ? 500 : 0))
+        #expect(leader.replies == Array(repeating: "DISKFULL", count: 20))
+    }
+
+    @Test func onAFullDiskADeleteDoesNotWaitForEachWriteBeforeIt() throws {
+        let leader = try Leader()
+        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.send(Array(repeating: set("k", "1"), count: 200) + [.request("DEL first")])
+        leader.shard.run(for: .milliseconds(50))
+        #expect(leader.replies == Array(repeating: "DISKFULL", count: 200) + ["1"])
     }
 
     @Test(arguments: [true, false]) func aLeaderThatLacksAScriptGetsItsSource(hasScript: Bool) throws {

@@ -21,14 +21,17 @@ struct HyperLogLog: Hashable {
 
     /// Returns whether that changes the estimate.
     mutating func add(_ element: UnsafeRawBufferPointer) -> Bool {
-        let hash = Self.hash(element)
-        let index = Int(hash & UInt64(Self.registerCount - 1))
-        // The last bit ends the run of zeros at the latest.
-        let rest = hash >> UInt64(Self.indexBits) | 1 << UInt64(Self.countedBits)
-        let count = UInt8(rest.trailingZeroBitCount + 1)
+        let (index, count) = Self.register(of: element)
         guard count > registers[index] else { return false }
         registers[index] = count
         return true
+    }
+
+    private static func register(of element: UnsafeRawBufferPointer) -> (index: Int, count: UInt8) {
+        let hash = hash(element)
+        // The last bit ends the run of zeros at the latest.
+        let rest = hash >> UInt64(indexBits) | 1 << UInt64(countedBits)
+        return (Int(hash & UInt64(registerCount - 1)), UInt8(rest.trailingZeroBitCount + 1))
     }
 
     mutating func merge(_ other: HyperLogLog) {
@@ -137,8 +140,26 @@ extension HyperLogLog {
     var bytes: Bytes {
         let sparse = sparseBody
         let form: Form = sparse == nil ? .dense : .sparse
-        // The highest bit of the estimate marks it as stale.
-        return Self.name + [form.rawValue, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80] + (sparse ?? denseBody)
+        return Self.header(form) + (sparse ?? denseBody)
+    }
+
+    /// The highest bit of the estimate marks it as stale.
+    private static func header(_ form: Form) -> Bytes { name + [form.rawValue, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80] }
+
+    static func isDense(_ bytes: Bytes) -> Bool {
+        bytes.count == headerBytes + denseBytes && bytes.starts(with: name) && bytes[4] == Form.dense.rawValue
+    }
+
+    /// Does what `add` does, without reading and writing all registers.
+    static func add(_ element: UnsafeRawBufferPointer, toDense bytes: inout Bytes) -> Bool {
+        let (index, count) = register(of: element)
+        let (start, shift) = (headerBytes + index / 4 * 3, index % 4 * 6)
+        var bits = Int(bytes[start]) | Int(bytes[start + 1]) << 8 | Int(bytes[start + 2]) << 16
+        guard count > bits >> shift & 63 else { return false }
+        bits = bits & ~(63 << shift) | Int(count) << shift
+        for offset in 0..<3 { bytes[start + offset] = UInt8(truncatingIfNeeded: bits >> (8 * offset)) }
+        bytes.replaceSubrange(..<headerBytes, with: header(.dense))
+        return true
     }
 
     private var denseBody: Bytes {
@@ -158,6 +179,8 @@ extension HyperLogLog {
         while index < registers.count {
             let value = registers[index]
             var end = index + 1
+            // Nearly all registers of a sparse form are 0.
+            while value == 0, end + 8 <= registers.count, registers.orderedNumber(at: end) == 0 { end += 8 }
             while end < registers.count, registers[end] == value, value == 0 || end - index < 4 { end += 1 }
             let count = end - index
             if value > 0 {

@@ -12,6 +12,7 @@ final class ShardOnOtherLoop: CommandExecutor {
     private unowned let shards: NodeShards
     /// As of the latest reply, since only the owner's loop may ask the shard.
     private(set) var featureLevel: UInt16 = 0
+    private(set) var hasTable: Bool = false
 
     init(_ ordinal: Int, from shards: NodeShards) {
         self.ordinal = ordinal
@@ -26,9 +27,10 @@ final class ShardOnOtherLoop: CommandExecutor {
         loop.post(to: owner) { [members = shards.members, origin = loop.index, owner, ordinal] in
             let there = members[owner]
             let executor = there.executors[ordinal]
-            executor.execute(command, isLocal: isLocal) { [loop = there.loop, level = executor.featureLevel] reply in
+            executor.execute(command, isLocal: isLocal) {
+                [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasTable] reply in
                 loop.post(to: origin) {
-                    caller.value.shard.featureLevel = level
+                    (caller.value.shard.featureLevel, caller.value.shard.hasTable) = (level, hasTable)
                     caller.value.completion(reply)
                 }
             }

@@ -23,6 +23,8 @@ final class ProcedureJob: TableJob {
         let appliedBelow: UInt64
         /// The table has been given all that is chosen.
         let isTableCurrent: Bool
+        /// The disks are full.
+        let refusesWrites: Bool
         let unloggedUpTo: [SessionID: UInt64]
         /// Each session's first command whose conditions or predecessor have failed.
         let conflicts: [SessionID: UInt64]
@@ -111,6 +113,13 @@ private struct Run {
         if let reply = try reply(asRead: call.procedure, result.effects, rows) {
             tail.pass(call.id)
             return .read(reply: reply) { [premises = rows.premises] in call.entry(result.transaction, premises, at: .third) }
+        }
+        // A refusal would cost the session's later commands a retry, and among them may be the deletes that make room.
+        if moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
+            tail.pass(call.id)
+            let entry = call.entry(
+                Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Premises(time: time), at: .third)
+            return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
         }
         let entry = call.entry(result.transaction, rows.premises, at: .third)
         tail.append(entry, number: number, isCarriedOut: true)

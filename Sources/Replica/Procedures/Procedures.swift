@@ -8,6 +8,12 @@ import ShardState
 /// A procedure waits in the queue of proposals like any command. It runs on the table's thread, and sees the commands before it. Its effects
 /// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that goes to `SlowProcedures`.
 final class Procedures {
+    /// About 50 µs. The event loop serves nobody else meanwhile.
+    private static let stepsAtOnceMax: Int = 5000
+    private static let readersMax: Int = 1024
+    /// If the quorum is far away, the first effects should be on their way while the next procedures run.
+    private static let farJobCountMax: Int = 8
+
     private let port: any ProcedurePort
     private let replica: Replica
     private let table: any TablePort
@@ -25,6 +31,9 @@ final class Procedures {
     private var highest: [SessionID: UInt64] = [:]
     /// A node ignores an answer without an entry once it has sent the procedure again.
     private var retriedUpTo: [SessionID: UInt64] = [:]
+
+    /// The scripts and functions that were reads when they ran last.
+    private var readers: Set<Bytes> = []
 
     init(port: any ProcedurePort, replica: Replica, table: any TablePort, stepsMax: Int, holdTimeMax: TimeSpan) {
         (self.port, self.replica, self.table, self.stepsMax) = (port, replica, table, stepsMax)
@@ -53,6 +62,24 @@ final class Procedures {
         }
         let call = ProcedureCall(procedure, of: command, from: origin, under: ballot)
         replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
+    }
+
+    /// Runs a procedure of this node on the event loop, if it will probably be a short read. Nil if it is none; nothing has happened then.
+    /// It has no session, and no retry.
+    func answerAtOnce(_ procedure: Procedure) -> Outcome? {
+        guard let name = procedure.name, readers.contains(name), let quick = port.quick, let time = replica.timeForReadAtOnce, time.time > 0
+        else { return nil }
+        return table.readAtOnce(at: time) { applied, machine in
+            let rows = QuickRows(over: applied, machine, at: max(time.time, applied.time), stepsMax: min(stepsMax, Self.stepsAtOnceMax))
+            guard let result = quick.run(procedure, rows: rows), rows.failure == nil, !result.isStopped, result.effects.isReadOnly,
+                !rows.usesExpiry
+            else {
+                // A cache miss says nothing about the next call.
+                if rows.failure == nil || rows.failure is NeedsOwnThread { readers.remove(name) }
+                return nil
+            }
+            return .value(result.effects.reply)
+        }
     }
 
     /// Call this in each event loop iteration.
@@ -91,14 +118,16 @@ final class Procedures {
     private func startJob() {
         // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
         guard let quick = port.quick, replica.status.level >= .third, let time = replica.expiry.time else {
-            return replica.proposals.resolve(reached: 0) { _, call in runSlowly(call) }
+            replica.proposals.resolve(reached: 0) { _, call in runSlowly(call) }
+            return
         }
         // The table lacks what earlier leaders have left in the log.
         guard replica.status.isReadable else { return }
-        let proposals = replica.proposals.number(all: tail == nil)
+        let proposals = replica.proposals.number(all: tail == nil, proceduresMax: replica.isQuorumNear ? .max : Self.farJobCountMax)
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
-            time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, unloggedUpTo: unloggedUpTo, conflicts: conflicts)
+            time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, refusesWrites: replica.status.refusesWrites,
+            unloggedUpTo: unloggedUpTo, conflicts: conflicts)
         let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: quick, stepsMax: stepsMax)
         (job, tail) = ((next, ballot), .empty)
         table.run(next)
@@ -111,7 +140,7 @@ final class Procedures {
         guard followLeader(), ballot == self.ballot else { return }
         let result = job.takeResult()
         if tail != nil { tail = result.tail }
-        replica.proposals.resolve(reached: result.reached) { proposal, call in
+        let refused = replica.proposals.resolve(reached: result.reached) { proposal, call in
             switch result.verdicts[proposal.number] {
             case nil: .open
             case .entry(let entry): propose(entry, for: call)
@@ -119,13 +148,14 @@ final class Procedures {
             case .slow: runSlowly(call)
             }
         }
+        replica.refuse(refused)
     }
 
     private func propose(_ entry: [UInt8], for call: ProcedureCall) -> ProposalQueue.Resolution {
         if let refusal = replica.refusal(of: entry) {
             tail = nil
             replica.refuse(call, refusal)
-            return .gone
+            return .refused
         }
         replica.sessions.logged(call.id.sequence, of: call.id.session)
         return .entry(entry)
@@ -138,6 +168,8 @@ final class Procedures {
         guard call.id.sequence > retriedUpTo[call.id.session] ?? 0, replica.proposals.unlogged.hasRoom(for: reply) else { return false }
         replica.proposals.unlogged.add(reply, of: call)
         unloggedUpTo[call.id.session] = call.id.sequence
+        if readers.count >= Self.readersMax { readers = [] }
+        if let name = call.procedure.name { readers.insert(name) }
         replica.onAnswer(.unlogged(call, reply))
         return true
     }
@@ -146,4 +178,9 @@ final class Procedures {
         slow.add(call, hasConflicted: conflicts[call.id.session] == call.id.sequence)
         return .slow
     }
+}
+
+extension Procedure {
+    /// The hash of its script, or the name of its function. Nil for a transaction.
+    fileprivate var name: Bytes? { isTransaction ? nil : requests.first?.dropFirst().first }
 }

@@ -25,8 +25,8 @@ package final class QuickRows {
     }
 
     /// Over rows that no unapplied command concerns.
-    package convenience init(over rows: any ReadableRows, at time: UInt64, stepsMax: Int) {
-        self.init(LogTail(.empty, over: rows, stepsMax: stepsMax), StateMachine(), at: time, showsOnlyApplied: false, stepsMax: stepsMax)
+    package convenience init(over rows: any ReadableRows, _ machine: StateMachine = StateMachine(), at time: UInt64, stepsMax: Int) {
+        self.init(LogTail(.empty, over: rows, stepsMax: stepsMax), machine, at: time, showsOnlyApplied: false, stepsMax: stepsMax)
     }
 
     /// A step is about one instruction of Lua.

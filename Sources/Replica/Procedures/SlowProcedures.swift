@@ -85,7 +85,7 @@ final class SlowProcedures {
 
     private func refuse(_ call: ProcedureCall, _ refusal: Refusal? = nil) {
         replica.refuse(call, refusal ?? replica.notLeader)
-        if call.ballot == replica.status.leads { replica.proposals.resume(call.id.session) }
+        if call.ballot == replica.status.leads { replica.refuse(replica.proposals.removeParked(of: call.id.session)) }
         replica.timing.requestIteration()
     }
 

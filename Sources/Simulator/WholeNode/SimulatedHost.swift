@@ -196,12 +196,13 @@ private final class WeakExecutor: CommandExecutor {
         target?.execute(command, isLocal: isLocal, completion: completion)
     }
 
-    func answerAtOnce(_ query: Query) -> Outcome? {
+    func answerAtOnce(_ command: Command) -> Outcome? {
         onCommand()
-        return target?.answerAtOnce(query)
+        return target?.answerAtOnce(command)
     }
 
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }
+    var hasTable: Bool { target?.hasTable ?? false }
 
     func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {

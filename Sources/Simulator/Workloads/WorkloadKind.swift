@@ -43,7 +43,7 @@ struct Keyspace {
 }
 
 enum WorkloadKind: String, CaseIterable {
-    case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds
+    case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
@@ -77,6 +77,7 @@ enum WorkloadKind: String, CaseIterable {
         case .libraries: LibraryWorkload(space, variant: variant)
         case .users: UserWorkload(space, variant: variant)
         case .sizes: SizeWorkload(space, variant: variant)
+        case .messages: MessageWorkload(space, variant: variant)
         case .feeds: FeedWorkload(space, variant: variant)
         }
     }

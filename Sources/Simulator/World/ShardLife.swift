@@ -5,6 +5,7 @@ import Node
 import Paxos
 import Replica
 import Routing
+import Rows
 import ShardState
 import Sharding
 import Storage
@@ -239,6 +240,11 @@ extension ShardLife: LedgerPort, TablePort {
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
     func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { stores?.table.answerAtOnce(query, at: time) }
+
+    func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        stores?.table.readAtOnce(at: time, read)
+    }
+
     func reportChanges(_ isWanted: Bool) { stores?.table.reportChanges(isWanted) }
     func findExpired(at time: UInt64, fromStart: Bool) { stores?.table.findExpired(at: time, fromStart: fromStart) }
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }

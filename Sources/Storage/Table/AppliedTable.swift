@@ -166,6 +166,11 @@ struct AppliedTable: ~Copyable {
         return Self.briefAnswer(query, at: time.time, machine, &rows)
     }
 
+    mutating func briefly(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        guard !isWaiting, backlog.isEmpty else { return nil }
+        return rows.briefly(at: time.time) { [machine] in read($0, machine) } ?? nil
+    }
+
     /// The parameters lend the two fields separately, so that neither is copied.
     private static func briefAnswer(_ query: Query, at time: UInt64, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows)
         -> Outcome?

@@ -1,6 +1,7 @@
 package import Commands
 package import Paxos
 package import Replica
+package import Rows
 import SQLite
 package import ShardState
 import Synchronization
@@ -63,10 +64,16 @@ package final class TableStore: TablePort, Sendable {
         executor.enqueue { [self] in take([.read(queries, time)]) }
     }
 
-    package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? {
+    package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { atOnce { $0.briefAnswer(query, at: time) } }
+
+    package func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        atOnce { $0.briefly(at: time, read) }
+    }
+
+    private func atOnce(_ read: (inout AppliedTable) -> Outcome?) -> Outcome? {
         var answer: Outcome?
         let isAnswered = executor.readIfIdle {
-            answer = table.ifAvailable { $0.briefAnswer(query, at: time) }
+            answer = table.ifAvailable(read)
             return answer != nil
         }
         // Last, since it may enqueue a review.

@@ -151,6 +151,7 @@ final class EncodingService: CommandService {
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) { completion(.done) }
     func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
     func featureLevel(of key: [UInt8]?) -> UInt16 { .max }
+    func hasTable(for key: [UInt8]) -> Bool { true }
     func reportChanges(_ isWanted: Bool) {}
     func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
