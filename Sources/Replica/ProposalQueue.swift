@@ -142,6 +142,7 @@ final class ProposalQueue {
         let rest = Array(queued[start...])
         queued.removeLast(rest.count)
         let admitted = admittedCount ?? 0
+        defer { passProcedures(from: start) }
         for (offset, var proposal) in rest.enumerated() {
             if proposal.number > reached { proposal.number = 0 }
             if !park(proposal), resolve(&proposal, resolution, refused: &refused) {
@@ -151,6 +152,17 @@ final class ProposalQueue {
             }
         }
         return refused.flatMap(removeParked)
+    }
+
+    /// Commands of other sessions need not wait for the procedures that a job had no time for. Those run next all the same.
+    private func passProcedures(from start: Int) {
+        guard !isHeld, let first = queued[start...].firstIndex(where: { $0.call != nil }), queued[first].number == 0 else { return }
+        var (passing, waiting, sessions): ([Proposal], [Proposal], Set<SessionID>) = ([], [], [])
+        for proposal in queued[first...] {
+            if proposal.call != nil { sessions.insert(proposal.session) }
+            if sessions.contains(proposal.session) { waiting.append(proposal) } else { passing.append(proposal) }
+        }
+        if !passing.isEmpty { queued.replaceSubrange(first..., with: passing + waiting) }
     }
 
     /// Returns whether the proposal stays in the queue.

@@ -214,6 +214,21 @@ private final class Leader {
         #expect(leader.replies == ["2", "1", "2"])
     }
 
+    @Test func aCommandPassesTheWaitingScriptsOfOtherSessionsOnly() throws {
+        var limits = ShardLimits()
+        limits.procedureStepsMax = 2000
+        let leader = try Leader(limits: limits)
+        let entries = leader.shard.commands.count
+        for _ in 0..<400 {
+            leader.shard.server.execute(.mutation(.procedure(script("increment", "k", .amongCommands))), isLocal: false) { _ in }
+        }
+        leader.shard.server.execute(.mutation(.write(Increment(key: bytes("k"), by: 1))), isLocal: false) { _ in }
+        leader.hear(.write(Increment(key: bytes("k"), by: 1)), 2, after: 0)
+        guard case .integer(let position) = leader.outcomes(2).first else { return #expect(Bool(false), "no outcome") }
+        #expect(position < 200)
+        #expect(leader.shard.commands.count == entries + 402, "none was sent again")
+    }
+
     @Test func aCommandWaitsForAScriptBeforeItThatWasOvertaken() throws {
         let leader = try Leader()
         leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND k b"))
