@@ -57,11 +57,16 @@ private final class Leader {
     }
 
     func hear(_ mutation: Mutation, _ sequence: UInt64, after previous: UInt64, answeredBelow: UInt64 = 2) {
+        receive(mutation, sequence, after: previous, answeredBelow: answeredBelow)
+        shard.run(for: .milliseconds(0))
+    }
+
+    /// The command only enters the queue.
+    func receive(_ mutation: Mutation, _ sequence: UInt64, after previous: UInt64, answeredBelow: UInt64 = 2) {
         let command = SessionCommand(
             session: remote, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation)
         shard.server.received(
             .propose(session: remote, sequence: sequence, previous: previous, command: command.bytes), from: NodeID(rawValue: 9))
-        shard.run(for: .milliseconds(0))
     }
 
     /// What node 9 was sent for this sequence.
@@ -218,15 +223,14 @@ private final class Leader {
         var limits = ShardLimits()
         limits.procedureStepsMax = 2000
         let leader = try Leader(limits: limits)
-        let entries = leader.shard.commands.count
-        for _ in 0..<400 {
-            leader.shard.server.execute(.mutation(.procedure(script("increment", "k", .amongCommands))), isLocal: false) { _ in }
+        let increment = Mutation.write(Increment(key: bytes("k"), by: 1))
+        for sequence: UInt64 in 2..<200 {
+            leader.receive(.procedure(script("increment", "k", .amongCommands)), sequence, after: sequence == 2 ? 0 : sequence - 1)
         }
-        leader.shard.server.execute(.mutation(.write(Increment(key: bytes("k"), by: 1))), isLocal: false) { _ in }
-        leader.hear(.write(Increment(key: bytes("k"), by: 1)), 2, after: 0)
-        guard case .integer(let position) = leader.outcomes(2).first else { return #expect(Bool(false), "no outcome") }
-        #expect(position < 200)
-        #expect(leader.shard.commands.count == entries + 402, "none was sent again")
+        leader.receive(increment, 200, after: 199)
+        leader.send(increment)
+        #expect(try #require(leader.replies.first.flatMap { Int($0) }) < 150)
+        #expect(leader.outcomes(200) == [.integer(200)])
     }
 
     @Test func aCommandWaitsForAScriptBeforeItThatWasOvertaken() throws {
@@ -267,6 +271,14 @@ private final class Leader {
         leader.send(Array(repeating: .procedure(script("increment", "first", position)), count: 20))
         leader.shard.run(for: .milliseconds(position == nil ? 500 : 0))
         #expect(leader.replies == Array(repeating: "DISKFULL", count: 20))
+    }
+
+    @Test func theScriptsBehindARefusedOneStayOutOfTheLog() throws {
+        let leader = try Leader()
+        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.receive(.procedure(script("increment", "first", nil)), 2, after: 0)
+        leader.hear(.procedure(script("look", "first", nil)), 3, after: 2)
+        #expect(leader.outcomes(3).isEmpty)
     }
 
     @Test func onAFullDiskADeleteDoesNotWaitForEachWriteBeforeIt() throws {
