@@ -342,6 +342,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     func answered(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
         estimate.observe(byteCount)
         gateway.replyEstimate.observe(byteCount)
+        if isQuery { order.estimate.observe(byteCount) }
         fill(sequence, answer, byteCount, isQuery: isQuery)
     }
 

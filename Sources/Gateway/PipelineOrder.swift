@@ -19,6 +19,8 @@ final class PipelineOrder {
     private static let readsOfEntryMax: Int = 8
     /// A session takes 8,000 commands, and refuses more. Mixed pipelines use only a part of that, over all clients of the node.
     private static let writesUnderwayMax: Int = 2048
+    /// Every replica computes the answers of a log's entries, and holds them until its batch ends.
+    private static let loggedBytesMax: Int = 8 << 20
 
     private unowned let handler: ClientHandler
     // Each with the sequence of its reply. All count as under way in the connection's flow.
@@ -28,6 +30,10 @@ final class PipelineOrder {
 
     /// This connection's part of `Gateway.writesUnderway`.
     private var countedWrites: Int = 0
+    /// Those that are under way.
+    private var loggedReadCount: Int = 0
+    /// Of the replies to reads and procedures. A new connection may have 32 of them among its writes.
+    var estimate: ReplyEstimate = ReplyEstimate(valueBytesMax: 256 << 10)
 
     init(_ handler: ClientHandler) { self.handler = handler }
 
@@ -40,7 +46,8 @@ final class PipelineOrder {
 
     /// Whether a command of another kind may go along with the writes. Otherwise it waits for them, which slows its client down.
     var takesOthers: Bool {
-        guard hasWrites else { return false }
+        let others = reads.count + loggedReadCount + handler.flow.procedureCount
+        guard hasWrites, others * estimate.bytes < Self.loggedBytesMax else { return false }
         let gateway = handler.gateway
         return (gateway.writesUnderway - countedWrites + handler.flow.underway) * gateway.loop.all.count < Self.writesUnderwayMax
     }
@@ -158,13 +165,16 @@ final class PipelineOrder {
             return handler.completed(sequence, reply, isQuery: false)
         }
         for publication in answer.publications { _ = handler.gateway.publish(publication) }
+        handler.order.estimate.observe(answer.reply.count)
         handler.flow.completed()
         handler.answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
     }
 
     private func log(_ reads: [(query: Query, sequence: Int)]) {
         let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
+        loggedReadCount += reads.count
         let shard = service.execute(.command(.mutation(.transaction(transaction)))) { [handler] reply in
+            handler.order.loggedReadCount -= reads.count
             for (index, read) in reads.enumerated() {
                 var own = reply.ofLoggedRead
                 if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { own = .outcome(outcomes[index]) }

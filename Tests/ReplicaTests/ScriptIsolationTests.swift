@@ -215,6 +215,21 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["late", "script"])
     }
 
+    @Test func aScriptThatWasStoppedWithoutTheWriteBeforeItRunsAgain() throws {
+        let leader = try Leader()
+        leader.send("first", set("k", "old"))
+        leader.shard.heldCommits = []
+        leader.send("write", set("k", "new"))
+        leader.send("script", .procedure(Procedure(requests: [[bytes("script")]], keys: [bytes("k")], position: .amongCommands)))
+        #expect(leader.find("k") == [FoundRow(content: .string(bytes("old")), expiresAt: nil)])
+        leader.current?.expected = []
+        leader.finish(isStopped: true)
+        for write in leader.shard.heldCommits.take() ?? [] { leader.shard.commit(write) }
+        leader.shard.run(for: .milliseconds(100))
+        #expect(leader.answered == ["first", "write"])
+        #expect(leader.find("k") == [FoundRow(content: .string(bytes("new")), expiresAt: nil)])
+    }
+
     /// The effects will fail, so the second script may have been stopped by a state that never exists.
     @Test func aScriptThatWasStoppedOverUnappliedEffectsRunsAgain() throws {
         let leader = try Leader()

@@ -61,6 +61,9 @@ final class ProcedureView: ProcedureRows {
         abort.take()?()
     }
 
+    /// The rows that the procedure has found, as conditions.
+    var expectedRows: [ExpectedRow] { found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } }
+
     func holdHasEnded() { checksRows = true }
 
     func effectsWereApplied() { retry.take()?() }

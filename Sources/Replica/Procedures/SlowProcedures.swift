@@ -124,16 +124,22 @@ final class SlowProcedures {
                 replica.readLocally(query, atLogTime: true) { completion($0.outcome) }
             })
         running = view
-        port.run(call.procedure, at: time, rows: view) { [weak self] result in self?.finished(call, view, result) }
+        let isEarly = !isExclusive && call.procedure.position != .first && replica.sessions.hasUnapplied(call.id.session)
+        port.run(call.procedure, at: time, rows: view) { [weak self] result in self?.finished(call, view, result, isEarly: isEarly) }
     }
 
-    private func finished(_ call: ProcedureCall, _ view: ProcedureView, _ result: ProcedureResult?) {
+    /// `isEarly`: the run may have lacked the writes of earlier commands of its pipeline.
+    private func finished(_ call: ProcedureCall, _ view: ProcedureView, _ result: ProcedureResult?, isEarly: Bool) {
         followLeader()
         running = nil
         switch (view.failure, result) {
         // A stopped script has no conditions. It may have met effects that will not happen, beside the writes that prevent them.
         case (nil, let result?) where result.isStopped && view.usesUnapplied && !view.isExclusive && !unapplied.isEmpty:
             repeatExclusively(call)
+        case (nil, let result?) where result.isStopped && isEarly:
+            propose(
+                Transaction(conditions: [], expected: view.expectedRows, commands: [], reply: result.effects.reply), for: call,
+                view.premises)
         case (nil, let result?):
             propose(result, for: call, result.isStopped ? Premises(time: view.premises.time) : view.premises)
         case (.moved(let keys)?, _): propose(call.noEffects(naming: keys), for: call, Premises(time: view.premises.time))
