@@ -37,8 +37,8 @@ final class ProcedureRun {
     /// What a script has selected.
     private var database = Database.first
     private var wasDenied = false
-    private let timeMax: TimeSpan
-    private let endsAt: NIODeadline
+    private let startedAt: NIODeadline
+    private var chargedSteps: Int = 0
     private let killCount: Int
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
@@ -50,12 +50,10 @@ final class ProcedureRun {
     /// For a read whose work may grow faster than its rows. It is more than a script may use on the event loop.
     private static let costlyReadSteps: Int = 6000
     private static let bytesOfStep: Int = 16
+    /// Steps say little about the cost of some commands and instructions. So time counts as steps too.
+    private static let nanosecondsOfStep: Int64 = 25
 
-    init(
-        _ procedure: Procedure, at time: UInt64, keys: [KeyRange], rows: any RowSource, engine: ScriptEngine, machine: ScriptMachine,
-        timeMax: TimeSpan
-    ) {
-        self.timeMax = timeMax
+    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange], rows: any RowSource, engine: ScriptEngine, machine: ScriptMachine) {
         self.procedure = procedure
         self.time = time
         self.keys = keys
@@ -65,7 +63,7 @@ final class ProcedureRun {
         stateMachine = StateMachine(valueBytesMax: engine.parser.valueBytesMax)
         found = FoundRows(at: time, source: rows)
         self.rows = StagedRows(over: found)
-        endsAt = engine.thread.now + .nanoseconds(timeMax.nanoseconds)
+        startedAt = engine.thread.now
         killCount = engine.killCount.load(ordering: .relaxed)
     }
 
@@ -90,6 +88,7 @@ final class ProcedureRun {
             try? checkMemory(reply.readableBytes)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
+        guard charge(0, after: engine.thread.now - startedAt) else { return nil }
         let effects = Transaction(
             conditions: procedure.watched, commands: mutations.map { .mutation($0) },
             reply: ProcedureReply(publications: publications, reply: reply.getBytes(at: 0, length: reply.readableBytes) ?? []).bytes)
@@ -107,6 +106,13 @@ final class ProcedureRun {
             with:
                 "-ERR what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound): nothing was written\r\n"
         )
+    }
+
+    /// Returns false if the rows refuse further work.
+    private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
+        let due = max(steps, Int(elapsed.nanoseconds / Self.nanosecondsOfStep) - chargedSteps)
+        chargedSteps += due
+        return (try? reading { try source.charge(due) }) != nil
     }
 
     private func ended(with reply: String) -> ProcedureResult {
@@ -340,11 +346,12 @@ final class ProcedureRun {
 
 extension ProcedureRun: ScriptCaller {
     func shouldStop(after steps: Int) -> Bool {
-        guard stopReason == nil, !isUnavailable, (try? reading { try source.charge(steps) }) != nil else { return true }
+        let elapsed = engine.thread.now - startedAt
+        guard stopReason == nil, !isUnavailable, charge(steps, after: elapsed) else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
-        } else if engine.thread.now > endsAt {
-            stopReason = "the script has run for \(Int(timeMax.milliseconds)) ms, half of request-timeout"
+        } else if elapsed.nanoseconds > engine.timeMax.nanoseconds {
+            stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout"
         }
         return stopReason != nil
     }

@@ -9,13 +9,12 @@ package import Synchronization
 
 /// Runs the scripts of a node: on their shard's table thread, or if they are slow, on a thread that each shard has for that.
 package final class ScriptEngine: Sendable {
-    /// The steps of a script say little about the cost of some commands. So on the table's thread it has a time limit too.
-    private static let quickTimeMax: TimeSpan = .milliseconds(50)
     /// More machines are made when they are needed, and not kept.
     private static let idleMachinesMax: Int = 8
 
     package let cache: ScriptCache = ScriptCache()
-    private let libraries: ScriptCache = ScriptCache()
+    /// Sources that clients can't name: libraries, and scripts that came with a call. The caller's node has decided that those exist.
+    fileprivate let unlisted: ScriptCache = ScriptCache()
     let parser: CommandParser
     let keysReplyMax: Int
     package let shardCount: Atomic<Int>
@@ -66,7 +65,7 @@ package final class ScriptEngine: Sendable {
     }
 
     /// The machines keep a library's compiled source by this.
-    func hash(ofLibrary source: Bytes) -> Bytes { libraries.insert(source).hash }
+    func hash(ofLibrary source: Bytes) -> Bytes { unlisted.insert(source).hash }
 
     private func withMachine<Value: Sendable>(_ body: (ScriptMachine) -> Value) -> Value {
         let shared = idleMachines.withLock { $0.popLast() } ?? SharedMachine(memoryMax: memoryMax)
@@ -76,9 +75,7 @@ package final class ScriptEngine: Sendable {
 
     fileprivate func run(_ procedure: Procedure, _ keys: [KeyRange], _ rows: QuickRows) -> ProcedureResult? {
         withMachine { machine in
-            ProcedureRun(
-                procedure, at: rows.time, keys: keys, rows: rows, engine: self, machine: machine, timeMax: min(timeMax, Self.quickTimeMax)
-            ).result()
+            ProcedureRun(procedure, at: rows.time, keys: keys, rows: rows, engine: self, machine: machine).result()
         }
     }
 
@@ -89,7 +86,7 @@ package final class ScriptEngine: Sendable {
         return rows.thread.submit(for: rows.eventLoop) { [self] in
             defer { running.subtract(1, ordering: .relaxed) }
             return withMachine { machine in
-                ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: machine, timeMax: timeMax).result()
+                ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: machine).result()
             }
         }
     }
@@ -119,9 +116,9 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
     var quick: (any QuickProcedurePort)? { self }
 
     func text(of source: Procedure.Source) -> Bytes? {
-        guard let text = source.text else { return engine.cache.source(of: source.hash) }
+        guard let text = source.text else { return engine.cache.source(of: source.hash) ?? engine.unlisted.source(of: source.hash) }
         // The machines keep what they have compiled by its hash.
-        return engine.cache.insert(text).hash == source.hash ? text : nil
+        return engine.unlisted.insert(text).hash == source.hash ? text : nil
     }
 
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? { engine.run(procedure, keys, rows) }
