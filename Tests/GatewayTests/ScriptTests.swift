@@ -47,18 +47,37 @@ private final class RowsInMemory: ProcedureRows {
     }
 }
 
+/// Its clock advances by `tick` whenever it is read. Work runs at once, and can't wait.
+private final class TickingThread: ScriptThread {
+    private let tick: Int64
+    private let time = Atomic<Int64>(0)
+
+    init(tick: TimeAmount) { self.tick = tick.nanoseconds }
+
+    var now: NIODeadline { .uptimeNanoseconds(UInt64(time.add(tick, ordering: .relaxed).newValue)) }
+
+    func submit<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value) -> EventLoopFuture<Value> {
+        eventLoop.makeSucceededFuture(work())
+    }
+
+    func wait<Value: Sendable>(on eventLoop: any EventLoop, _ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) -> Value? {
+        nil
+    }
+}
+
 /// A shard with the keys `a` = 5 and `text` = words, at 1,000 ms since 1970.
 struct ScriptShard {
     let engine: ScriptEngine
     let shard: ShardDescription
     let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
 
-    init(requestTimeout: TimeSpanInMilliseconds = 5000) throws {
+    init(requestTimeout: TimeSpanInMilliseconds = 5000, thread: (any ScriptThread)? = nil) throws {
         shard = ShardDescription(id: ShardID(name: "s"), name: "s", keys: try KeyRange(text: "a..z"), preferredLeader: nil)
         var settings = ClusterSettings()
         settings.requestTimeout = .milliseconds(requestTimeout)
         engine = ScriptEngine(
-            cluster: ClusterDescription(name: "c", nodes: [], shards: [shard], settings: settings), wallClockMicroseconds: { 1_000_000 })
+            cluster: ClusterDescription(name: "c", nodes: [], shards: [shard], settings: settings), wallClockMicroseconds: { 1_000_000 },
+            thread: thread)
     }
 
     typealias TimeSpanInMilliseconds = Int64
@@ -216,18 +235,36 @@ struct ScriptShard {
         #expect(try shard.reply(try shard.run(Procedure(requests: [words.map { Array($0.utf8) }], keys: []))) == reply)
     }
 
-    /// Each of these ends within the time limit, so only the steps can stop it.
+    /// The clock stands still, so only the steps can stop these.
     @Test(arguments: [
         ("return redis.call('INCR', 'a')", true), ("for i = 1, 20000 do end", false),
         ("for i = 1, 50 do redis.pcall('INCR', 'a') end", false), ("return #string.rep('x', 1000000)", false),
         ("return redis.pcall('DBSIZE')", false),
     ])
     func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
-        let shard = try ScriptShard()
+        let shard = try ScriptShard(thread: TickingThread(tick: .zero))
         let port = try #require(shard.engine.port(for: [shard.shard], on: shard.eventLoop).quick)
         let procedure = Procedure(requests: [["EVAL", script, "0"].map { Array($0.utf8) }], keys: [])
         let result = port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000))
         #expect((result?.isStopped == false) == isDone)
+    }
+
+    @Test func timeCountsAgainstTheBudget() throws {
+        let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
+        let port = try #require(shard.engine.port(for: [shard.shard], on: shard.eventLoop).quick)
+        let procedure = Procedure(requests: [["EVAL", "return 1", "0"].map { Array($0.utf8) }], keys: [])
+        #expect(port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000)) == nil)
+        #expect(port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 1_000_000)) != nil)
+    }
+
+    @Test func aSourceThatComesWithACallIsKeptButNotLoaded() throws {
+        let shard = try ScriptShard()
+        let port = shard.engine.port(for: [shard.shard], on: shard.eventLoop)
+        let text = Array("return 1".utf8)
+        let hash = SHA1.hexadecimal(text)
+        #expect(port.text(of: Procedure.Source(hash: hash, text: text)) == text)
+        #expect(port.text(of: Procedure.Source(hash: hash, text: nil)) == text)
+        #expect(shard.engine.cache.insert(text).isNew)
     }
 
     @Test func aScriptCanDoNoMoreThanItsUser() throws {
