@@ -159,6 +159,18 @@ private final class Leader {
     }
 
     /// Another leader's time may be a little behind.
+    @Test func aScriptThatReadsAmongCommandsGetsAnEntry() throws {
+        let leader = try Leader()
+        let entries = leader.shard.commands.count
+        leader.shard.heldCommits = []
+        leader.send(set("a", "1"))
+        leader.receive(.procedure(script("read", "first", .amongCommands).firstAttempt), 2, after: 0)
+        leader.shard.run(for: .milliseconds(5))
+        for write in leader.shard.heldCommits.take() ?? [] { leader.shard.commit(write) }
+        leader.shard.run(for: .milliseconds(0))
+        #expect(leader.shard.commands.count == entries + 2)
+    }
+
     @Test func aScriptThatFindsAKeyExpiredBeforeTheLogSaysSoNeedsAnEntry() throws {
         let leader = try Leader()
         leader.send(.request("SET brief 1 PX 5"))
@@ -181,7 +193,7 @@ private final class Leader {
 
     @Test func aRetryOfAReadDoesNotSeeTheWriteBehindIt() throws {
         let leader = try Leader()
-        let read = script("read", "first", .amongCommands)
+        let read = script("read", "first", .behindProcedures)
         leader.hear(.procedure(read.firstAttempt), 2, after: 0)
         leader.hear(set("first", "later"), 3, after: 2)
         leader.hear(.procedure(read), 2, after: 0)

@@ -130,6 +130,8 @@ private struct Run {
 
     /// Nil if the procedure needs an entry. An unapplied command may yet fail, so a reply without an entry must not rest on one.
     private mutating func reply(asRead procedure: Procedure, _ effects: Transaction, _ rows: QuickRows) throws -> Bytes? {
+        // Among plain commands it nearly always gets an entry, and the forecast has to know that entry's time.
+        if procedure.position == .amongCommands { return nil }
         guard procedure.isFirstAttempt, moment.isTableCurrent, effects.isReadOnly, !rows.usesExpiry else { return nil }
         guard rows.usesUnapplied else { return effects.reply }
         // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
