@@ -41,7 +41,10 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     }
 
     /// - Parameter awaiting: If not `.none`, the ledger is complete up to this slot, but the table is lost.
-    init(nodes: Int = 1, awaiting: Slot = .none, limits: ShardLimits = ShardLimits(), supportedLevel: FeatureLevel = .newest) throws {
+    init(
+        nodes: Int = 1, awaiting: Slot = .none, limits: ShardLimits = ShardLimits(), supportedLevel: FeatureLevel = .newest,
+        reads: ClusterSettings.Reads = .lease
+    ) throws {
         let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 11), boot: Boot(rawValue: 1))
         let shard = ShardDescription(id: ShardID(name: "shard1"), name: "shard1", keys: try KeyRange(text: "*"), preferredLeader: nil)
         let members = (1...UInt16(nodes)).map { Configuration.Member(node: NodeID(rawValue: $0), incarnation: Incarnation(rawValue: 11)) }
@@ -53,9 +56,11 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
             rows: [], compactedUpTo: awaiting)
         var group = Paxos.Settings()
         group.supportedLevel = supportedLevel
+        var cluster = ClusterSettings()
+        cluster.reads = reads
         server = ShardServer(
             settings: ShardServer.Settings(
-                shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: ClusterSettings(),
+                shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: cluster,
                 group: group, limits: limits),
             recovered: recovered, appliedUpTo: .none, ledger: self, table: self, snapshots: self, procedures: self,
             network: self, timing: self, client: ShardClients.init)

@@ -3,6 +3,7 @@ import Paxos
 import Replica
 import Rows
 import ShardState
+import Sharding
 import Testing
 
 private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
@@ -38,8 +39,8 @@ private final class Leader {
     private(set) var replies: [String] = []
     private let remote = SessionID(node: 9, random: 1)
 
-    init(limits: ShardLimits = ShardLimits()) throws {
-        shard = try LoneShard(limits: limits)
+    init(limits: ShardLimits = ShardLimits(), reads: ClusterSettings.Reads = .lease) throws {
+        shard = try LoneShard(limits: limits, reads: reads)
         shard.quick = Scripts()
         shard.run()
         _ = shard.ask(set("first", "1"))
@@ -140,6 +141,15 @@ private final class Leader {
         leader.send(.procedure(script("take", "none")))
         #expect([atOnce("none"), atOnce("first"), atOnce("none")] == [.value(bytes("-")), nil, nil])
         #expect(leader.shard.server.answerAtOnce(.query(.get(key: bytes("first")))) == .value(bytes("2")))
+    }
+
+    @Test func withoutALeaseNothingIsReadAtOnceAndAScriptGetsAnEntry() throws {
+        let leader = try Leader(reads: .quorum)
+        let entries = leader.shard.commands.count
+        leader.send(.procedure(script("read", "first")))
+        #expect(leader.replies == ["2"])
+        #expect(leader.shard.commands.count == entries + 1)
+        #expect(leader.shard.server.answerAtOnce(.query(.get(key: bytes("first")))) == nil)
     }
 
     @Test func aScriptWithoutAnEntryShowsNoUnappliedWrite() throws {
