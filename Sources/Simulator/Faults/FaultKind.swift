@@ -18,6 +18,7 @@ enum FaultKind: String, CaseIterable {
     case slowLink = "link slow"
     case brokenConnection = "connection broken"
     case lossyNetwork = "network lossy"
+    case lostReplies = "replies lost"
     case slowLedger = "ledger slow"
     case slowTable = "table slow"
     case failedSync = "sync failed"
@@ -42,8 +43,8 @@ enum FaultKind: String, CaseIterable {
 
     private static let harshOnDisks: [FaultKind] = [.powerLossInOperation, .powerLossEverywhere, .failedSync, .diskError, .fullDisk]
 
-    /// All kinds but `absence`, which belongs to runs that are selected separately.
-    static let usual = allCases.filter { $0 != .absence }
+    /// All kinds but those that belong to runs which are selected separately.
+    static let usual = allCases.filter { $0 != .absence && $0 != .lostReplies }
 
     /// Damage that a run may draw. The other kinds of damage are known to go unnoticed sometimes: docs/testing.md, "What is not covered".
     static let damage: [FaultKind] = [
@@ -58,7 +59,7 @@ enum FaultKind: String, CaseIterable {
         case .powerLoss, .powerLossEverywhere, .kill, .killAtMessage, .pause: .process
         case .powerLossInOperation, .slowLedger, .slowTable, .failedSync, .diskError, .fullDisk, .longReader: .disk
         case .isolation, .partition, .mute, .deaf, .oneWayCut, .partialCut, .flappingLink, .datagramCut, .connectionCut, .slowLink,
-            .brokenConnection, .lossyNetwork:
+            .brokenConnection, .lossyNetwork, .lostReplies:
             .network
         case .flippedLedger, .flippedLedgerLog, .flippedTable, .flippedTableLog, .flippedSnapshot, .lostTable, .wrongRow, .lostLedger,
             .rolledBack, .absence:

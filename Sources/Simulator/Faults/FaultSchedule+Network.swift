@@ -25,8 +25,17 @@ extension FaultSchedule {
             network.setSlow(simulation.faultRandom.pick([20_000, 100_000, 400_000]), there)
             later(50...1_500) { network.setSlow(nil, there) }
         case .brokenConnection: network.breakConnection(there, drained: simulation.faultRandom.isTrue(perMille: 500))
+        case .lostReplies: loseReplies(of: node)
         default: network.lossPerMille = simulation.faultRandom.pick([0, 20, 300])
         }
+    }
+
+    /// The other nodes get no outcomes from this one. Their own tables would tell them, so those stall until the commands are sent again.
+    private func loseReplies(of leader: SimulatedNode) {
+        let others = simulation.nodes.filter { $0 !== leader }
+        cut(others.map { Link(from: leader.id, to: $0.id) }, .outcomes, for: 300...900)
+        for node in others { node.tableDelay = 1_100_000...1_500_000 }
+        later(300...900) { for node in others { node.tableDelay = SimulatedNode.usualTableDelay } }
     }
 
     private func cut(_ links: [Link], _ traffic: SimulatedNetwork.Traffic = .everything, for time: ClosedRange<Int64> = 50...1_500) {

@@ -49,10 +49,12 @@ final class FaultSchedule {
 
     /// Clients of whole nodes rely on linearizable reads, and a new shard needs all its nodes. So no clock breaks the bound, and no node is
     /// lost. Most runs keep their wall clocks, so that TTLs can be checked. Some have no faults, so that their clients get much done.
+    /// Others have many of a fault that makes nodes send their commands again, or that leaves clients with a deposed leader.
     private static func kindsForWholeNodes(_ drawn: [FaultKind], seed: UInt64) -> [FaultKind] {
         var random = SeededRandom(seed: seed, .wholeNode)
         let (isCalm, keepsClocks) = (random.isTrue(perMille: 250), random.isTrue(perMille: 750))
-        return drawn.filter { kind in
+        let aimed: [FaultKind] = random.pick([[], [], [.lostReplies], [.isolation]])
+        return (drawn + aimed.flatMap { Array(repeating: $0, count: 1 + drawn.count / 2) }).filter { kind in
             !isCalm && kind != .clockBeyondBound && (kind.category != .rest || kind == .lostTable) && (kind != .clockJump || !keepsClocks)
         }
     }

@@ -41,6 +41,19 @@ final class AppendWorkload: NodeWorkload {
             default: _ = try connection.send(Request(["INCR", counter]))
             }
         }
+        for node in space.run.simulation.nodes {
+            space.run.startClient(space.name) { [self] in try readAfterOutages($0, space.connection($0, at: node)) }
+        }
+    }
+
+    /// The first append after an outage may be the work of a new leader. The deposed one does not know that yet, but only for a moment.
+    private func readAfterOutages(_ program: Program, _ connection: ClientConnection) throws {
+        while program.simulation.isUnderLoad {
+            let (count, since) = (acknowledged.count, program.now)
+            try program.sleep { acknowledged.count > count || !program.simulation.isUnderLoad }
+            guard program.now - since >= Settings().electionTimeout else { continue }
+            try read(program, connection, Request(readCommand, program.random.pick([.plain, .script])))
+        }
     }
 
     private var readCommand: [String] {

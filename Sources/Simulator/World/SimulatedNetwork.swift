@@ -41,7 +41,7 @@ final class SimulatedNetwork {
     var doublingPerMille = 0
     var spoilingPerMille = 0
 
-    enum Traffic { case everything, datagrams, connections }
+    enum Traffic { case everything, datagrams, connections, outcomes }
 
     private struct Connection {
         var number: UInt64 = 0
@@ -173,6 +173,7 @@ final class SimulatedNetwork {
     // MARK: Connections
 
     func send(_ message: ServiceMessage, shard: ShardID, from sender: SimulatedNode, to: NodeID) {
+        if case .outcome = message, isCut(Link(from: sender.id, to: to), .outcomes) { return }
         send(.service(message, shard), from: sender, to: to, byStream: true)
     }
 
