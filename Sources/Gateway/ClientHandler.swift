@@ -130,7 +130,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     package func channelReadComplete(context: ChannelHandlerContext) {
         isReading = false
         if flow.readCompleted() { gateway.scheduler.throttle(self) }
-        process()
+        // Replies that leave one after the other find their clients awake. Waking a client costs the sender more than a read.
+        if output.isEmpty { process() } else { scheduleProcessing() }
     }
 
     package func read(context: ChannelHandlerContext) {
