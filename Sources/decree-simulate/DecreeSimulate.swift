@@ -43,8 +43,7 @@ struct DecreeSimulate: ParsableCommand {
         var seed = first
         while seed <= last, end.map({ ContinuousClock.now < $0 }) ?? true {
             var options = scope.options(seed: seed)
-            // Every second round through the profiles.
-            if minutes != nil, scope.allowsWholeNodes, seed / UInt64(Profile.allCases.count) % 2 == 1 { options.isWholeNode = true }
+            if minutes != nil { vary(&options) }
             let result = Self.run(options)
             campaign.add(result)
             if !result.violations.isEmpty {
@@ -55,6 +54,14 @@ struct DecreeSimulate: ParsableCommand {
         }
         campaign.report()
         print("no violation")
+    }
+
+    /// Every second round through the profiles has whole nodes. Even and odd seeds differ, so each profile has to get both.
+    private func vary(_ options: inout SimulationOptions) {
+        let count = UInt64(Profile.allCases.count)
+        let round = options.seed / count
+        if scope.allowsWholeNodes, round % 2 == 1 { options.isWholeNode = true }
+        if scope.profile == nil { options.profile = Profile.allCases[Int((options.seed + round / 2) % count)] }
     }
 
     static func run(_ options: SimulationOptions, observe: @escaping (SimulationEvent) -> Void = { _ in }) -> SimulationResult {
