@@ -95,8 +95,9 @@ final class AppendWorkload: NodeWorkload {
         let hasScripts = space.run.hasNewestLevel()
         let shared = !hasScripts ? .transaction : program.random.isTrue(perMille: 300) ? space.run.way(program) : nil
         // Nil stands for a read.
-        let tags = (0..<program.random.pick([1, 1, 2, 3, 6])).map { _ in program.random.isTrue(perMille: 300) ? nil : space.run.newTag("t")
-        }
+        let areReads = (0..<program.random.pick([1, 1, 2, 3, 6])).map { _ in program.random.isTrue(perMille: 300) }
+        // Only a read between two writes can find a later one when it is sent again.
+        let tags = (program.random.isTrue(perMille: 300) ? [false, true, false] : areReads).map { $0 ? nil : space.run.newTag("t") }
         let requests = tags.map { tag in
             guard let tag else { return Request(readCommand, shared ?? space.run.way(program)) }
             let isConditional = hasScripts && program.random.isTrue(perMille: 300)
