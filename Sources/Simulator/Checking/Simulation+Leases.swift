@@ -10,10 +10,10 @@ extension Simulation {
     /// to show stale reads.
     var mayReadsBeStale: Bool { cluster.settings.reads == .lease && now < clocksKeptBoundSince && options.scenario == nil }
 
-    func leads(_ ballot: Ballot, shard ordinal: Int) {
+    func leads(_ ballot: Ballot, knowing known: Slot, shard ordinal: Int) {
         statistics.leaderships += 1
         leases[ordinal].leads(ballot)
-        if let problem = votes[ordinal].leads(ballot) { fail("\(problem) (\(cluster.shards[ordinal].name))") }
+        if let problem = votes[ordinal].leads(ballot, knowing: known) { fail("\(problem) (\(cluster.shards[ordinal].name))") }
         for node in nodes where node.id != ballot.node {
             if let server = node.life?.shards[ordinal].openServer { checkLease(ordinal, of: server) }
         }

@@ -95,12 +95,14 @@ struct Votes {
         promisers[ballot] = (known.voters, max(known.from, slot))
     }
 
-    func leads(_ ballot: Ballot) -> String? {
-        guard let (voters, from) = promisers[ballot] else {
+    /// The leader knows the values up to `known`. It may have fetched some since its last `prepare`, and needs no promise for those.
+    func leads(_ ballot: Ballot, knowing known: Slot) -> String? {
+        guard let (voters, askedFrom) = promisers[ballot] else {
             // The only voter has no peer to ask.
             let isAlone = open(from: chosenUpTo.next).allSatisfy { $0.majority == 1 }
             return isAlone ? nil : "elections: \(ballot) leads, and has asked for no promise"
         }
+        let from = max(askedFrom, min(known, chosenUpTo).next)
         for configuration in open(from: from) where !configuration.isQuorum(voters) {
             return
                 "elections: \(ballot) leads from slot \(from) on, and of configuration \(configuration.number) only \(voters) have promised it"
