@@ -8,6 +8,7 @@ import Testing
     private final class CountingRows: ReadableRows {
         let base: MemoryRows
         var readCount = 0
+        var pageBytesMax = 0
 
         init(_ base: MemoryRows) { self.base = base }
 
@@ -26,6 +27,7 @@ import Testing
         func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] {
             let found = base.elements(in: range, of: collection, limit: limit)
             readCount += found.count
+            pageBytesMax = max(pageBytesMax, found.reduce(0) { $0 + $1.value.count })
             return found
         }
     }
@@ -41,5 +43,39 @@ import Testing
         let removal = try #require(try Command(request: words("ZREM ranking") + members.prefix(900)).operation as? any WriteOperation)
         #expect(try machine.perform(removal.erased, slot: 2, on: &staged) == .integer(900))
         #expect(counting.readCount < 20 * 900)
+    }
+
+    @discardableResult private func run(_ line: String, _ rest: [Bytes] = [], on rows: inout some Rows) throws -> Outcome {
+        let write = try #require(try Command(request: words(line) + rest).operation as? any WriteOperation)
+        return try StateMachine().perform(write.erased, slot: 1, on: &rows)
+    }
+
+    /// Replicas of release 0.2.0 remove each member by itself, and have to get the same hash.
+    @Test func removingARangeLeavesTheSameElementsAsRemovingEachMember() throws {
+        let names = (0..<6_000).map { Bytes("m\($0)".utf8) }
+        var full = MemoryRows()
+        try run("ZADD z", names.indices.flatMap { [Bytes(($0 == 3000 ? "-0" : "\(Double($0 - 3000) / 4)").utf8), names[$0]] }, on: &full)
+        let header = try #require(try full.collection(of: Bytes("z".utf8)))
+        let boundary = try #require(full.elements(in: ElementRange(under: [3, 1]), of: header.id, limit: 3).last)
+        let rank = try #require(names.firstIndex(of: Bytes(boundary.subkey.dropFirst(10))))
+        for ranks in [0...0, 0...rank, rank...rank, rank...5_998, 2_990...3_010, 5_000...5_999] {
+            var (atOnce, oneByOne) = (StagedRows(over: full), StagedRows(over: full))
+            #expect(try run("ZREMRANGEBYRANK z \(ranks.lowerBound) \(ranks.upperBound)", on: &atOnce) == .integer(Int64(ranks.count)))
+            try run("ZREM z", Array(names[ranks]), on: &oneByOne)
+            let set = try #require(try atOnce.collection(of: Bytes("z".utf8)))
+            let all = ElementRange(from: [], to: [255])
+            #expect(try set == oneByOne.collection(of: Bytes("z".utf8)) && set.details != [0])
+            #expect(try atOnce.elements(in: all, of: set.id, limit: 20_000) == oneByOne.elements(in: all, of: set.id, limit: 20_000))
+        }
+    }
+
+    @Test func trimmingLargeElementsReadsFewAtATime() throws {
+        var rows = MemoryRows()
+        let element = Bytes(repeating: 1, count: 100_000)
+        for _ in 0..<250 { try run("RPUSH list", [element], on: &rows) }
+        let counting = CountingRows(rows)
+        var staged = StagedRows(over: counting)
+        try run("LTRIM list -1 -1", on: &staged)
+        #expect(counting.readCount >= 249 && counting.pageBytesMax <= 4 << 20)
     }
 }

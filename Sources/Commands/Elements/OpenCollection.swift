@@ -41,8 +41,10 @@ struct OpenCollection {
         try rows.putElement(value, at: subkey, of: header.id)
     }
 
-    mutating func remove(_ element: Element, from rows: inout some Rows) throws {
-        header.hash &-= Element.checksum(element.subkey, element.value)
+    mutating func remove(_ element: Element, from rows: inout some Rows) throws { try remove(ElementRemoval(element), from: &rows) }
+
+    mutating func remove(_ element: ElementRemoval, from rows: inout some Rows) throws {
+        header.hash &-= element.checksum
         isChanged = true
         try rows.removeElement(at: element.subkey, of: header.id)
     }
@@ -61,7 +63,25 @@ struct OpenCollection {
     }
 }
 
+/// What the removal of an element needs. A command that removes many must not hold their values.
+struct ElementRemoval {
+    let subkey: Bytes
+    let checksum: UInt64
+
+    init(_ element: Element) { (subkey, checksum) = (element.subkey, Element.checksum(element.subkey, element.value)) }
+}
+
 extension ReadableRows {
+    /// For the first elements of the range, up to `limit`, which is at least 1.
+    func removals(in range: ElementRange, of collection: Collection, limit: Int = .max) throws -> [ElementRemoval] {
+        var removals: [ElementRemoval] = []
+        try forEachElement(in: range, of: collection, expected: min(limit, ElementPages.firstLimit)) {
+            removals.append(ElementRemoval($0))
+            return removals.count < limit
+        }
+        return removals
+    }
+
     /// Nil if the key does not exist. Throws `WrongKind` if it has another kind of value.
     func collection(of key: [UInt8], _ kind: Collection.Kind) throws -> Collection? {
         guard let found = try collection(of: key) else { return nil }
@@ -100,6 +120,8 @@ struct ElementPages {
 
     static let firstLimit = 32
     private static let limitMax = 1024
+    /// A page is about this large at most, if its elements are as large as those before.
+    private static let bytesMax: Int = 4 << 20
 
     init(_ range: ElementRange, of collection: Collection, expected: Int = firstLimit) {
         limit = min(max(expected, 1), Self.limitMax)
@@ -112,8 +134,10 @@ struct ElementPages {
         guard !isAtEnd, !rest.isEmpty else { return [] }
         let page = try rows.elements(in: rest, of: collection, limit: limit)
         isAtEnd = page.count < limit
-        if !isAtEnd, let last = page.last { rest = rest.following(last.subkey) }
-        limit = min(2 * limit, Self.limitMax)
+        guard !isAtEnd, let last = page.last else { return page }
+        rest = rest.following(last.subkey)
+        let largest = page.reduce(1) { max($0, $1.subkey.count + $1.value.count) }
+        limit = min(2 * limit, Self.limitMax, max(1, Self.bytesMax / largest))
         return page
     }
 }

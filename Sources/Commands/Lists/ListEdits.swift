@@ -120,9 +120,9 @@ struct ListRemove: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(0) }
-        var found: [Element] = []
+        var found: [ElementRemoval] = []
         try rows.forEachListElement(from: count < 0 ? .right : .left, of: list.header) {
-            if $0.value == element { found.append($0) }
+            if $0.value == element { found.append(ElementRemoval($0)) }
             return count == 0 || found.count < count.magnitude
         }
         try list.removeListElements(found, from: &rows)
@@ -159,10 +159,10 @@ struct ListTrim: WriteOperation {
             _ = try rows.remove(key)
             return .done
         }
-        var removed: [Element] = []
+        var removed: [ElementRemoval] = []
         let afterCount = Int64(clamping: list.header.count) - 1 - kept.upperBound
         for (count, end) in [(kept.lowerBound, ListEnd.left), (afterCount, .right)] where count > 0 {
-            removed += try rows.allElements(in: ListPositions(list.header).range(from: end), of: list.header, limit: Int(count))
+            removed += try rows.removals(in: ListPositions(list.header).range(from: end), of: list.header, limit: Int(count))
         }
         try list.removeListElements(removed, from: &rows)
         try list.finish(in: &rows, slot: context.slot)

@@ -122,7 +122,7 @@ struct ListPop: WriteOperation {
                 }
             }
             guard !answer.isTooLong else { return .failed(.answersTooLarge) }
-            try list.removeListElements(taken, from: &rows)
+            try list.removeListElements(taken.map(ElementRemoval.init), from: &rows)
             try list.finish(in: &rows, slot: context.slot)
             return Popped(keyIndex: index, values: answer.values).outcome
         }
@@ -183,7 +183,7 @@ struct ListMove: WriteOperation {
         _ = try rows.collection(of: destination, .list)
         guard let element = try rows.listElement(at: from, of: list.header) else { return .value(nil) }
         if destination == source, list.header.count == 1 { return .value(element.value) }
-        try list.removeListElements([element], from: &rows)
+        try list.removeListElements([ElementRemoval(element)], from: &rows)
         if destination != source {
             try list.finish(in: &rows, slot: context.slot)
             list = try OpenCollection(destination, .list, in: rows)

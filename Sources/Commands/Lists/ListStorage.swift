@@ -26,7 +26,8 @@ struct ListPositions {
     static let all: ElementRange = ElementRange(under: [1])
 
     static func subkey(_ position: UInt64) -> Bytes { Bytes(tag: 1, ordered: position) }
-    static func position(of element: Element) -> UInt64 { element.subkey.orderedNumber(at: 1) }
+    static func position(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
+    static func position(of element: Element) -> UInt64 { position(at: element.subkey) }
 
     var first: UInt64
     var last: UInt64
@@ -71,14 +72,14 @@ extension OpenCollection {
         header.details = positions.details
     }
 
-    mutating func removeListElements(_ elements: [Element], from rows: inout some Rows) throws {
+    mutating func removeListElements(_ elements: [ElementRemoval], from rows: inout some Rows) throws {
         guard !elements.isEmpty else { return }
         var positions = ListPositions(header)
         // While only the ends of a regular list go, the new ends need no look-up.
         var areEndsKnown = positions.areRegular(header.count)
         for element in elements {
             try remove(element, from: &rows)
-            let position = ListPositions.position(of: element)
+            let position = ListPositions.position(at: element.subkey)
             positions.removed(position)
             switch position {
             case positions.first: positions.first &+= ListPositions.step

@@ -88,6 +88,24 @@ enum RankIndex {
         try open.remove(Element(subkey: [entryTag] + entry, value: score.text), from: &rows)
     }
 
+    /// Removes neighbouring members at once: `entries` are their elements, ascending. The result is that of removing each by itself.
+    static func remove(_ entries: [ElementRemoval], from open: inout OpenCollection, _ rows: inout some Rows) throws {
+        guard let lowest = entries.first.map({ entry(at: $0.subkey) }), let highest = entries.last.map({ entry(at: $0.subkey) }) else {
+            return
+        }
+        let first = try firstEntry(of: open.header, rows)
+        for level in stride(from: 1, through: height(open.header), by: 1) {
+            guard let before = try boundaryBefore(lowest, level, first, open.header, rows) else { continue }
+            var count = before.value.orderedNumber() &- UInt64(entries.count)
+            for boundary in try rows.allElements(in: boundaries(level, from: lowest, to: highest + [0]), of: open.header) {
+                count &+= boundary.value.orderedNumber()
+                try open.remove(boundary, from: &rows)
+            }
+            try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
+        }
+        for entry in entries { try open.remove(entry, from: &rows) }
+    }
+
     /// Only the beginning of a level precedes it, so a search from here skips the rows that were removed from the front of a queue.
     /// Empty if the set has no boundaries.
     private static func firstEntry(of collection: Collection, from lowest: Bytes = [], _ rows: some ReadableRows) throws -> Bytes {

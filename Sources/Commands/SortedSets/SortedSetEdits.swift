@@ -234,14 +234,14 @@ struct SortedSetRemoveRange: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(0) }
-        let members = try rows.scoredMembers(in: range, of: set.header, bytesMax: .max) ?? []
-        if members.count == set.header.count {
+        let run = try ScoredRun(range, of: set.header, in: rows)
+        if run.members.count == set.header.count {
             _ = try rows.remove(key)
         } else {
-            try set.removeScored(members, from: &rows)
+            try set.remove(run, from: &rows)
             try set.finish(in: &rows, slot: context.slot)
         }
-        return .integer(Int64(members.count))
+        return .integer(Int64(run.members.count))
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet(Self.name(range.order))] }

@@ -5,6 +5,26 @@ struct ScoredMember: Equatable, Sendable {
     var score: Score
 }
 
+/// The elements of the members in a range of a sorted set, for their removal.
+struct ScoredRun {
+    /// Those of `RankIndex`, ascending.
+    private(set) var entries: [ElementRemoval] = []
+    private(set) var members: [ElementRemoval] = []
+
+    init(_ range: SortedSetRange, of set: Collection, in rows: some ReadableRows) throws {
+        try rows.forEachElement(in: range, of: set) { entry in
+            // Both zeros have the same subkey. The entry's text tells them apart.
+            let score = entry.value == Self.negativeZero.text ? Self.negativeZero.score : RankIndex.score(at: entry.subkey)
+            entries.append(ElementRemoval(entry))
+            members.append(ElementRemoval(Element(subkey: MemberSubkey.of(RankIndex.member(at: entry.subkey)), value: score.bytes)))
+            return true
+        }
+        if range.isReversed { entries.reverse() }
+    }
+
+    private static let negativeZero: (score: Score, text: Bytes) = (Score(-0.0), Score(-0.0).text)
+}
+
 /// A sorted set has an element with the score for each member, and the elements of `RankIndex`.
 extension OpenCollection {
     /// `old` is the member's current score; nil for a new member.
@@ -21,6 +41,15 @@ extension OpenCollection {
     mutating func removeScored(_ element: Element, from rows: inout some Rows) throws {
         try RankIndex.remove(Score(bytes: element.value), MemberSubkey.member(element.subkey), from: &self, &rows)
         try removeMember(element, from: &rows)
+    }
+
+    /// Removes neighbouring members without a look-up for each.
+    mutating func remove(_ run: ScoredRun, from rows: inout some Rows) throws {
+        try RankIndex.remove(run.entries, from: &self, &rows)
+        // In their order, so that the table passes each removed element only once.
+        let order = run.members.indices.map { (hash: MemberSubkey.hash(at: run.members[$0].subkey), index: $0) }
+        for (_, index) in order.sorted(by: { $0.hash < $1.hash }) { try remove(run.members[index], from: &rows) }
+        header.count -= UInt64(run.members.count)
     }
 
     mutating func removeScored(_ members: [ScoredMember], from rows: inout some Rows) throws {

@@ -78,7 +78,7 @@ struct StreamTrimming: Equatable {
             (range, countMax) = (StreamSubkey.entries(.zero, last), limited(.max))
         }
         guard countMax > 0 else { return 0 }
-        let oldest = try rows.allElements(in: range, of: stream.header, limit: countMax)
+        let oldest = try rows.removals(in: range, of: stream.header, limit: countMax)
         let count = wholeBlocks(oldest.count, of: stream.header)
         for entry in oldest.prefix(count) { try stream.remove(entry, from: &rows) }
         stream.header.count -= UInt64(count)
