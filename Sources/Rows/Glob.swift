@@ -29,6 +29,13 @@ package struct Glob: Hashable, Sendable {
         self.tokens = tokens
     }
 
+    /// The bytes that every match begins with.
+    package var literalPrefix: [UInt8] {
+        var prefix: [UInt8] = []
+        while prefix.count < tokens.count, case .byte(let byte) = tokens[prefix.count] { prefix.append(byte) }
+        return prefix
+    }
+
     package func matches(_ key: [UInt8]) -> Bool {
         var token = 0
         var position = 0

@@ -3,6 +3,19 @@ import ShardState
 import Testing
 
 @Suite struct SubscriptionTests {
+    @Test func patternsWithAnyBeginningMatchUntilTheyAreGivenUp() throws {
+        let publisher = try TestClient()
+        let subscriber = try TestClient(beside: publisher)
+        let long = String(repeating: "n", count: 70)
+        let patterns = ["*s", "n*", "n?ws", "ne[a-z]s", "n\\ews", "news", "newsx*", "x*", long + "a*", long + "b*"]
+        for pattern in patterns { _ = try subscriber.ask("PSUBSCRIBE", pattern) }
+        for (channel, count) in [("news", 6), ("n", 1), ("", 0), (long + "a", 2), (long + "c", 1)] {
+            #expect(try publisher.ask("PUBLISH", channel, "m") == ":\(count)\r\n")
+        }
+        _ = try subscriber.ask("PUNSUBSCRIBE", "n*", "news", "never*")
+        #expect(try publisher.ask("PUBLISH", "news", "m") == ":4\r\n")
+    }
+
     /// A message as RESP2 has it.
     private func message(_ parts: String...) -> String { String(decoding: request(parts), as: UTF8.self) }
 

@@ -21,8 +21,7 @@ enum SubscriptionKind: Hashable, Sendable {
 /// Which clients of this node have subscribed to what. Clients are named by their ids.
 struct Subscriptions {
     private var clients: [SubscriptionKind: [Bytes: Set<UInt64>]] = [:]
-    /// The compiled form of each pattern that has subscribers.
-    private var globs: [Bytes: Glob] = [:]
+    private var patterns: PatternIndex = PatternIndex()
 
     /// A message as some of the clients get it.
     struct Delivery {
@@ -38,15 +37,15 @@ struct Subscriptions {
     func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { clients[kind]?[name]?.count ?? 0 }
 
     mutating func subscribe(_ client: UInt64, to name: Bytes, _ kind: SubscriptionKind) {
+        if kind == .pattern, subscriberCount(of: name, kind) == 0 { patterns.insert(name) }
         clients[kind, default: [:]][name, default: []].insert(client)
-        if kind == .pattern, globs[name] == nil { globs[name] = Glob(name) }
     }
 
     mutating func unsubscribe(_ client: UInt64, from name: Bytes, _ kind: SubscriptionKind) {
         clients[kind]?[name]?.remove(client)
         guard subscriberCount(of: name, kind) == 0 else { return }
         clients[kind]?[name] = nil
-        if kind == .pattern { globs[name] = nil }
+        if kind == .pattern { patterns.remove(name) }
     }
 
     /// A client that has subscribed to the channel and to patterns that match it gets the message several times, as in Redis.
@@ -57,7 +56,7 @@ struct Subscriptions {
             deliveries.append(Delivery(message: [Array((isSharded ? "smessage" : "message").utf8), channel, payload], clients: clients))
         }
         guard !isSharded else { return deliveries }
-        for (pattern, glob) in globs where glob.matches(channel) {
+        for pattern in patterns.patterns(matching: channel) {
             let message = [Array("pmessage".utf8), pattern, channel, payload]
             deliveries.append(Delivery(message: message, clients: clients[.pattern]?[pattern] ?? []))
         }
