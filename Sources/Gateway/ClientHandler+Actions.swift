@@ -39,12 +39,12 @@ extension ClientHandler {
                 completed(sequence, reply, isQuery: true)
                 if !tracked.isEmpty { tellChanged(tracked, client) }
             }
-            ring.set(shard: shard, of: sequence)
+            routed(sequence, to: shard)
         case .mutation(let mutation, let form):
             // A change of all shards takes several steps, which no command of this client may overtake.
             guard let sequence = begin(action, mutation.isClusterWide ? .alone : .mutation, form, client) else { return }
             let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] in completed(sequence, $0, isQuery: false) }
-            ring.set(shard: shard, of: sequence)
+            routed(sequence, to: shard)
         case .blocked(let request):
             guard let sequence = begin(action, .alone, request.formAfterWaiting, client) else { return }
             waiting.blocked = waiting.next
@@ -101,13 +101,13 @@ extension ClientHandler {
     private func read(_ query: Query, _ form: ReplyForm, _ client: ClientState) -> Bool {
         if flow.underway == 0 {
             guard let (outcome, shard) = gateway.service.answerAtOnce(.query(query)), flow.begin(.query) else { return false }
-            completed(appendSlot(.read, form, client, shard: shard), .outcome(outcome), isQuery: true)
+            completed(appendSlot(.read, form, client, work: 0, shard: shard), .outcome(outcome), isQuery: true)
             return true
         }
         guard order.logsRead(of: query.keys.all) else { return false }
         order.willJoinWrites()
         guard flow.begin(.mutation) else { return false }
-        order.hold(query, appendSlot(.read, form, client))
+        order.hold(query, appendSlot(.read, form, client, work: takenWork))
         return true
     }
 
@@ -125,12 +125,16 @@ extension ClientHandler {
             return nil
         }
         if kind == .mutation { order.willWrite() }
-        return appendSlot(CommandKind(action, isReadOnly: isReadOnly), form, client)
+        let commandKind = CommandKind(action, isReadOnly: isReadOnly)
+        // A blocked client gives its shard nothing to do.
+        let work = if case .blocked = action { 0 } else { commandKind == .script ? takenWork + Admission.scriptWork : takenWork }
+        return appendSlot(commandKind, form, client, work: work)
     }
 
-    private func appendSlot(_ kind: CommandKind, _ form: ReplyForm, _ client: ClientState, shard: Int? = nil) -> Int {
+    private func appendSlot(_ kind: CommandKind, _ form: ReplyForm, _ client: ClientState, work: Int, shard: Int? = nil) -> Int {
+        if work > 0 { gateway.admission.began(work, &share) }
         let command = CommandUnderway(
-            startedAt: takenAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: shard, request: copy.take())
+            startedAt: takenAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: shard, work: work, request: copy.take())
         return ring.append(ReplyRing.Slot(form: form, version: client.version, answer: .waiting, isSilent: isSilent, command: command))
     }
 
@@ -203,7 +207,7 @@ extension ClientHandler {
         let shard = gateway.service.execute(.command(command)) { [self] in
             completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
         }
-        ring.set(shard: shard, of: sequence)
+        routed(sequence, to: shard)
     }
 
     private func completed(_ sequence: Int, _ reply: ServiceReply, of parts: [QueuedTransaction.Part], isQuery: Bool) {

@@ -36,6 +36,9 @@ package final class ClientHandler: ChannelDuplexHandler {
     var takenAt = NIODeadline.uptimeNanoseconds(0)
     var copies = RequestCopies()
     var copy: RequestCopies.Handle?
+    /// The work of that request. For `EXEC`, that of its whole transaction.
+    private(set) var takenWork: Int = 0
+    var share: Admission.Share = Admission.Share()
     /// The client wants no reply to the command that is being taken.
     var isSilent = false
     private var estimate: ReplyEstimate
@@ -212,7 +215,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         takenAt = gateway.eventLoop.now
         flow.beginBatch()
         repeat {
-            flow.pauses(for: flow.reasonToPause(hasNext: next != nil, owedReplies: ring.count) ?? waitForLoops ?? lackOfRoom ?? .input)
+            flow.pauses(for: flow.reasonToPause(hasNext: next != nil, owedReplies: ring.count) ?? waitForOthers ?? lackOfRoom ?? .input)
             guard flow.pause == .input else { break }
             guard let action = next ?? nextAction(interpreter) else { break }
             next = nil
@@ -224,8 +227,9 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     /// No request is taken after a blocked command: AUTH would change the user for whom that command waits.
-    private var waitForLoops: ClientFlow.Pause? {
-        isGathering || blocked != nil ? .outstanding : gateway.loop.all.isAnyBehind ? .yielding : nil
+    private var waitForOthers: ClientFlow.Pause? {
+        if isGathering || blocked != nil || !gateway.admission.admits(share) { return .outstanding }
+        return gateway.loop.all.isAnyBehind ? .yielding : nil
     }
 
     private var lackOfRoom: ClientFlow.Pause? {
@@ -251,7 +255,10 @@ package final class ClientHandler: ChannelDuplexHandler {
             input.withUnsafeReadableBytes { bytes in
                 do throws(ProtocolError) {
                     progress = try scanner.scan(bytes)
-                    if case .request = progress { action = scanner.withArguments(in: bytes) { take($0, interpreter) } }
+                    if case .request = progress {
+                        let byteCount = scanner.position
+                        action = scanner.withArguments(in: bytes) { take($0, byteCount: byteCount, interpreter) }
+                    }
                 } catch {
                     failure = error
                 }
@@ -268,7 +275,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         return nil
     }
 
-    private func take(_ arguments: Arguments, _ interpreter: CommandInterpreter) -> Action {
+    private func take(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter) -> Action {
+        takenWork = (interpreter.client.transaction == nil ? 0 : takenWork) + Admission.work(of: arguments, byteCount: byteCount)
         interpreter.client.lastRequestAt = takenAt
         let action = interpreter.interpret(arguments)
         keepIfWaiting(arguments, action)
@@ -334,6 +342,11 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     // MARK: - Replies
 
+    /// The command has gone to this shard; nil stands for several, or none.
+    func routed(_ sequence: Int, to shard: Int?) {
+        if context != nil, let work = ring.set(shard: shard, of: sequence) { gateway.admission.routed(work, to: shard, &share) }
+    }
+
     func completed(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) {
         if case .failed(.busy) = reply { flow.completed(isRefused: true) } else { flow.completed() }
         answered(sequence, .service(reply), reply.byteCount, isQuery: isQuery)
@@ -367,12 +380,18 @@ package final class ClientHandler: ChannelDuplexHandler {
         if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }
         // Most replies are the next one that is owed.
         if let slot = ring.popWaiting(sequence) {
-            gateway.answered(slot.command, client)
+            ended(slot.command)
             write(answer, for: slot)
         } else {
-            gateway.answered(ring.fill(sequence, with: answer), client)
+            ended(ring.fill(sequence, with: answer))
         }
         while let slot = ring.popAnswered() { write(slot.answer, for: slot) }
+    }
+
+    private func ended(_ command: CommandUnderway?) {
+        guard let command else { return }
+        gateway.admission.ended(command, &share)
+        gateway.clock.answered(command, client, isBatchScheduled: gateway.scheduler.isBatchScheduled)
     }
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
@@ -455,12 +474,13 @@ package final class ClientHandler: ChannelDuplexHandler {
         blocked?.clientHasLeft()
         blocked = nil
         flow.takeNoMore()
+        // Some of them were never sent, and get no answer.
+        if context != nil { for command in ring.waitingCommands { gateway.admission.ended(command, &share) } }
         context = nil
         input = ByteBuffer()
         output = ReplyOutput(pieceBytesMax: 0)
         next = nil
         countHeld()
-        order.count(writes: 0)
         stall?.cancel()
         stall = nil
     }

@@ -31,8 +31,7 @@ package final class Gateway: LoopMember {
     let info: ServerInfo
     /// The estimate that a client starts with before its first reply.
     var replyEstimate: ReplyEstimate
-    /// Of all connections of this loop, with the commands that go along with them (`PipelineOrder`).
-    var writesUnderway: Int = 0
+    let admission: Admission
     package internal(set) var users = Users.everybody
     /// The text of the cluster file with which the node runs, for nodes that join.
     package var clusterFile = ""
@@ -67,6 +66,7 @@ package final class Gateway: LoopMember {
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)
         self.address = address
         scheduler = ConnectionScheduler(eventLoop: eventLoop, clock: clock, throttleTime: limits.refusedTime)
+        admission = Admission(limits, loopCount: loop.all.count)
         info = ServerInfo(version: version, startedAt: eventLoop.now)
         scripts = ScriptRegistry(engine: scriptEngine, shared: shared, eventLoop: eventLoop, broadcast: broadcast)
         self.broadcast = broadcast
@@ -150,10 +150,6 @@ package final class Gateway: LoopMember {
 
     /// In the order of their arrival.
     var connections: [ClientHandler] { handlers.sorted { $0.key < $1.key }.map(\.value) }
-
-    func answered(_ command: CommandUnderway?, _ client: ClientState?) {
-        if let command { clock.answered(command, client, isBatchScheduled: scheduler.isBatchScheduled) }
-    }
 
     /// The time at which a client blocks, in microseconds. It is unique on this node, so that leaders can tell the clients apart.
     func arrival(at time: Int64) -> Int64 {

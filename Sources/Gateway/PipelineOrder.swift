@@ -17,8 +17,6 @@ import Synchronization
 final class PipelineOrder {
     /// This many neighbouring reads share an entry. If more end a pipeline, they wait for its writes, and need no entry.
     private static let readsOfEntryMax: Int = 8
-    /// A session takes 8,000 commands, and refuses more. Mixed pipelines use only a part of that, over all clients of the node.
-    private static let writesUnderwayMax: Int = 2048
     /// Every replica computes the answers of a log's entries, and holds them until its batch ends.
     private static let loggedBytesMax: Int = 8 << 20
 
@@ -28,8 +26,6 @@ final class PipelineOrder {
     private var procedures: [(procedure: Procedure, sequence: Int)] = []
     private var publications: Deque<(publication: Publication, sequence: Int)> = []
 
-    /// This connection's part of `Gateway.writesUnderway`.
-    private var countedWrites: Int = 0
     /// Those that are under way.
     private var loggedReadCount: Int = 0
     /// Of the replies to reads and procedures. A new connection may have 32 of them among its writes.
@@ -47,9 +43,7 @@ final class PipelineOrder {
     /// Whether a command of another kind may go along with the writes. Otherwise it waits for them, which slows its client down.
     var takesOthers: Bool {
         let others = reads.count + loggedReadCount + handler.flow.procedureCount
-        guard hasWrites, others * estimate.bytes < Self.loggedBytesMax else { return false }
-        let gateway = handler.gateway
-        return (gateway.writesUnderway - countedWrites + handler.flow.underway) * gateway.loop.all.count < Self.writesUnderwayMax
+        return hasWrites && others * estimate.bytes < Self.loggedBytesMax
     }
 
     /// A script or a transaction publishes when it is answered, which would be before the held messages.
@@ -101,7 +95,7 @@ final class PipelineOrder {
         if handler.flow.kind == .mutation {
             send(procedure, at: .amongCommands, sequence)
         } else if handler.flow.underway == 1, let (outcome, shard) = service.answerAtOnce(.mutation(.procedure(procedure))) {
-            handler.ring.set(shard: shard, of: sequence)
+            handler.routed(sequence, to: shard)
             Self.finish(.outcome(outcome), sequence, handler)
         } else {
             procedures.append((procedure, sequence))
@@ -110,7 +104,6 @@ final class PipelineOrder {
 
     /// Call this when no further request can be taken at the moment.
     func release() {
-        defer { count(writes: handler.flow.kind == .mutation ? handler.flow.underway : 0) }
         if !procedures.isEmpty { sendProcedures(besides: 0) }
         while let (publication, sequence) = publications.first, handler.ring.isFirst(sequence) {
             publications.removeFirst()
@@ -122,14 +115,8 @@ final class PipelineOrder {
         handler.flow.kind = .query
         for (query, sequence) in exchange(&reads, with: []) {
             let shard = service.execute(.command(.query(query))) { [handler] in handler.completed(sequence, $0, isQuery: true) }
-            handler.ring.set(shard: shard, of: sequence)
+            handler.routed(sequence, to: shard)
         }
-    }
-
-    /// To be called with 0 once the connection is closed.
-    func count(writes: Int) {
-        handler.gateway.writesUnderway += writes - countedWrites
-        countedWrites = writes
     }
 
     /// `count` procedures that are under way come after the held ones.
@@ -156,7 +143,7 @@ final class PipelineOrder {
             gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
             Self.finish(reply, sequence, handler)
         }
-        handler.ring.set(shard: shard, of: sequence)
+        handler.routed(sequence, to: shard)
     }
 
     private static func finish(_ reply: ServiceReply, _ sequence: Int, _ handler: ClientHandler) {
@@ -181,7 +168,7 @@ final class PipelineOrder {
                 handler.completed(read.sequence, own, isQuery: true)
             }
         }
-        for read in reads { handler.ring.set(shard: shard, of: read.sequence) }
+        for read in reads { handler.routed(read.sequence, to: shard) }
     }
 }
 

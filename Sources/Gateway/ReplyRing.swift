@@ -62,10 +62,14 @@ struct ReplyRing {
         return slots[sequence & (slots.count - 1)]?.command
     }
 
-    /// Says which shard a command concerns, unless it has been answered already.
-    mutating func set(shard: Int?, of sequence: Int) {
-        if isWaiting(sequence) { slots[sequence & (slots.count - 1)]?.command?.shard = shard }
+    /// Says which shard a command concerns, and returns its work. Nil if it has been answered already, or has a shard.
+    mutating func set(shard: Int?, of sequence: Int) -> Int? {
+        guard isWaiting(sequence), slots[sequence & (slots.count - 1)]?.command?.shard == nil else { return nil }
+        slots[sequence & (slots.count - 1)]?.command?.shard = shard
+        return slots[sequence & (slots.count - 1)]?.command?.work
     }
+
+    var waitingCommands: [CommandUnderway] { (head..<head + count).filter(isWaiting).compactMap { slots[$0 & (slots.count - 1)]?.command } }
 
     /// Removes the slot of this sequence if it is the oldest one. Its reply can then be written at once, and need not be kept.
     mutating func popWaiting(_ sequence: Int) -> Slot? {

@@ -2,13 +2,13 @@ package import Paxos
 
 /// The limits of one shard's queues on one node. Beyond them the client is told that nothing happened, and to try again.
 package struct ShardLimits: Hashable, Sendable {
-    /// Proposals that wait for the leader's next batch.
-    package var proposalsMax = 8192
+    /// Proposals that wait for the leader's next batch. The leader's limits leave room for what the gateways of eight nodes admit.
+    package var proposalsMax = 32768
     package var proposalBytesMax = 64 << 20
     /// The largest command in its byte form. With the fields around it, it fits into a message that every release takes.
     package var encodedBytesMax: Int = (16 << 20) - 1024
     /// Reads that wait for the table or for a proof of leadership.
-    package var readsMax = 16384
+    package var readsMax = 32768
     /// The largest answer that one node sends another, in bytes. It is smaller than a message between nodes may be.
     package var remoteAnswerBytesMax = 15 << 20
     /// Commands of this node's clients that wait for an answer. This is below the number that a session may hold.

@@ -249,16 +249,13 @@ final class ShardClient {
         case .failed where write.isOpening:
             sessionLost(at: sequence)
             retryLater()
-        case .failed(.outOfOrder):
+        case .failed(.outOfOrder), .failed(.sessionFull):
+            // The next attempt tells a full session which outcomes it may forget.
             // The attempt stays open: the leader and this node's own table may both report it, and it must not be subtracted twice.
             takenBelow = 0
             retryLater()
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(indeterminate))
-        case .failed(.sessionFull):
-            let failure: ServiceFailure =
-                write.openAttempts > 1 ? indeterminate : .busy("shard \(shardName) keeps too many unanswered outcomes; try again")
-            writes.remove(sequence)?.completion?(.failed(failure))
         case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)
         case .value(Procedure.diskFullReply) where write.procedure != nil:
             _ = writes.remove(sequence)

@@ -75,21 +75,6 @@ import Testing
         #expect(sent == ["write"])
     }
 
-    @Test func mixedPipelinesSlowDownBeforeTheyFillTheSession() throws {
-        // Small replies lower the estimate, which would otherwise be the limit.
-        client.service.answersAtOnce = true
-        try client.send(lines("SET a 1", times: 100))
-        let others = try (0..<5).map { _ in try TestClient(beside: client) }
-        for other in others { try other.send(lines("GET a", times: 100)) }
-        client.service.answersAtOnce = false
-        for other in others { try other.send(lines("SET a 1;GET a", times: 400)) }
-        #expect((2000...2100).contains(client.service.waitingCount))
-        for other in others { other.channel.close(promise: nil) }
-        client.channel.embeddedEventLoop.run()
-        try client.send(lines("SET a 1;GET a"))
-        #expect(sent.suffix(2) == ["write", "1 logged"], "closed connections do not count")
-    }
-
     @Test func fewReadsEnterTheLogWhileTheirRepliesMayBeLarge() throws {
         client.service.answersAtOnce = true
         try client.send(lines("SET a 1", times: 100))

@@ -25,8 +25,11 @@ final class ScriptedService: CommandService {
     func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
         requests.append(request)
         if answersAtOnce { completion(reply(to: request)) } else { waiting.append((request, completion)) }
-        return 0
+        return shard
     }
+
+    /// The one that the next requests go to.
+    var shard = 0
 
     /// Whether reads are answered without a request.
     var hasLease = false

@@ -89,6 +89,20 @@ private final class RemoteNode: NetworkPort, TimingPort {
         }
     }
 
+    @Test func aWriteThatFindsItsSessionFullIsSentAgain() throws {
+        let node = try RemoteNode()
+        var replies: [ServiceReply] = []
+        for key in UInt8(2)...3 { node.shard.execute(.mutation(.write(DeleteKeys(keys: [[key]]))), isLocal: false) { replies.append($0) } }
+        guard case .propose(let session, 1, _, _) = node.takeSent().first?.message else { throw Unexpected() }
+        for (sequence, outcome) in [(UInt64(1), Outcome.done), (2, .integer(1)), (3, .failed(.sessionFull))] {
+            node.shard.received(.outcome(session: session, sequence: sequence, outcome), from: n2)
+        }
+        _ = node.takeSent()
+        node.run(for: .milliseconds(20))
+        guard case .propose(_, 3, _, let command) = node.takeSent().first?.message else { throw Unexpected() }
+        #expect(try SessionCommand(bytes: command).answeredBelow == 3 && replies == [.outcome(.integer(1))])
+    }
+
     /// With a second attempt, nobody could tell whether the write had happened before the session expired.
     @Test func whatABusyLeaderHasTakenIsNotSentAgain() throws {
         let node = try RemoteNode()

@@ -11,6 +11,8 @@ struct CommandUnderway {
     let ordinal: Int
     /// Its shard's ordinal. Nil if it concerns several or none.
     var shard: Int?
+    /// What it counts for `Admission`.
+    let work: Int
     /// Nil while no slow commands are noted.
     let request: RequestCopies.Handle?
 }

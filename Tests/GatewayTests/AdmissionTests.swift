@@ -1,0 +1,83 @@
+import Gateway
+import NIOCore
+import NIOEmbedded
+import Testing
+
+/// Pipelines wait before a shard's queues are full.
+@Suite struct AdmissionTests {
+    private let first: TestClient
+    private var service: ScriptedService { first.service }
+
+    init() throws {
+        var limits = GatewayLimits()
+        limits.workMax = 100
+        first = try TestClient(limits: limits)
+        // Small replies lower the estimate of their size, which would otherwise be the limit.
+        try first.send(lines("SET a 1", times: 200))
+        _ = try first.received()
+        service.answersAtOnce = false
+    }
+
+    private func lines(_ text: String, times: Int) -> String {
+        String(repeating: text.replacing(";", with: "\r\n") + "\r\n", count: times)
+    }
+
+    private func answerOne() {
+        service.answer()
+        first.channel.embeddedEventLoop.run()
+    }
+
+    @Test(arguments: [
+        ("SET a 1", 100), ("GET a", 100), ("SADD s" + String(repeating: " m", count: 48), 4),
+        ("SET a " + String(repeating: "v", count: 19_000), 10), ("MULTI;MSET a 1 b 2 c 3 d 4;MSET a 1 b 2 c 3 d 4;EXEC", 10),
+        ("EVAL x 1 a", 10),
+    ])
+    func aPipelineGetsNoFurtherThanItsWorkAllows(command: String, count: Int) throws {
+        try first.send(lines(command, times: 150))
+        #expect(service.waitingCount == count)
+        answerOne()
+        #expect(service.waitingCount == count)
+    }
+
+    @Test func mixedPipelinesSlowDownBeforeTheyFillTheSession() throws {
+        let others = try (0..<5).map { _ in try TestClient(beside: first) }
+        for other in others { try other.send(lines("SET a 1;GET a", times: 400)) }
+        #expect(service.waitingCount <= 100 + others.count)
+        var answerCount = 0
+        while service.waitingCount > 0, answerCount < 5000 {
+            #expect(service.waitingCount <= 100 + 2 * others.count)
+            answerOne()
+            answerCount += 1
+        }
+        for other in others { #expect(try other.received() == lines("+OK;$1;1", times: 400)) }
+    }
+
+    @Test func aLatePipelineGetsAnEqualPart() throws {
+        let late = try TestClient(beside: first)
+        try first.send(lines("SET a 1", times: 1000))
+        try late.send(lines("SET b 1", times: 1000))
+        #expect(service.waitingCount == 101, "every connection may have one command under way")
+        for _ in 0..<101 { answerOne() }
+        _ = (try first.received(), try late.received())
+        for _ in 0..<400 { answerOne() }
+        #expect(try first.received() == lines("+OK", times: 200) && late.received() == lines("+OK", times: 200))
+    }
+
+    @Test func aFullShardHoldsUpNoOther() throws {
+        try first.send(lines("SET a 1", times: 150))
+        service.shard = 1
+        try TestClient(beside: first).send(lines("SET b 1", times: 40))
+        #expect(service.waitingCount == 140)
+    }
+
+    @Test func closedAndBlockedConnectionsDoNotCount() throws {
+        let (closed, blocked) = (try TestClient(beside: first), try TestClient(beside: first))
+        try closed.send(lines("SET a 1", times: 150))
+        closed.channel.close(promise: nil)
+        try blocked.send(lines("BLPOP q 0", times: 1))
+        answerOne()
+        let count = service.waitingCount
+        try first.send(lines("SET a 1", times: 150))
+        #expect(service.waitingCount == count + 100)
+    }
+}
