@@ -36,8 +36,10 @@ package struct LedgerRead: Hashable, Sendable {
 package protocol TablePort: AnyObject {
     /// Answered by `applied`.
     func apply(_ entries: [SlottedEntry])
-    /// Answered by `answers`, in the order of the queries.
+    /// Answered by `answers`, in the order of the queries. Entries that are handed over later may pass reads that wait behind a long one.
     func read(_ queries: [Query], at time: ReadTime)
+    /// Drops the oldest reads that have not begun, until at most `count` are left. Answered by `readsDropped`, if there were any.
+    func dropReads(keeping count: Int)
     /// Answers a short read on the caller's thread, as of everything that was handed over. Nil if the table is busy, if the read needs the file or
     /// more than some microseconds, or if the answer would be `expiryPending`. Nothing has happened then.
     func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome?
@@ -66,6 +68,7 @@ extension TablePort {
     package func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
 
     package func reportChanges(_ isWanted: Bool) {}
+    package func dropReads(keeping count: Int) {}
 
     /// Reads as of the log's time.
     package func read(_ queries: [Query]) { read(queries, at: ReadTime()) }
@@ -196,6 +199,8 @@ package enum StorageEvent: Sendable {
     case answers([Outcome])
     /// Comes before `answers`: the queries whose answer is `expiryPending`, in their order.
     case pendingQueries([Query])
+    /// Takes the place of the answers to this many reads.
+    case readsDropped(Int)
     case expiry(TableExpiry)
     case jobDone
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.

@@ -30,6 +30,8 @@ struct ReadQueue {
     private var waiting: Deque<(query: Query, read: Read, needs: Slot)> = []
     /// The table answers in this order.
     private var reading: Deque<Read> = []
+    /// The clients' reads among `reading`.
+    private var readingIDs: Set<QueryID> = []
     private var gathered: [Query] = []
     private var confirming: Deque<(read: Read, outcome: Outcome)> = []
     private var isConfirmationWanted = false
@@ -40,6 +42,9 @@ struct ReadQueue {
     var count: Int { waiting.count + reading.count + confirming.count + postponed.count }
     var localCount: Int { reading.count { $0.ballot == nil } }
     var hasWaiting: Bool { !waiting.isEmpty }
+
+    /// Whether the table has this read, or is about to get it.
+    func contains(_ id: QueryID) -> Bool { readingIDs.contains(id) }
 
     // MARK: Waiting for slots
 
@@ -62,6 +67,7 @@ struct ReadQueue {
     /// True once there are enough queries for a call of the table.
     mutating func start(_ query: Query, _ read: Read) -> Bool {
         reading.append(read)
+        if case .client(let id) = read.reader { readingIDs.insert(id) }
         gathered.append(query)
         return gathered.count >= Self.batchSize
     }
@@ -80,7 +86,18 @@ struct ReadQueue {
     }
 
     /// The read that the table's next outcome belongs to.
-    mutating func takeRead() -> Read { reading.removeFirst() }
+    mutating func takeRead() -> Read {
+        let read = reading.removeFirst()
+        if case .client(let id) = read.reader { readingIDs.remove(id) }
+        return read
+    }
+
+    /// Tells the table to drop its first reads, as far as they have arrived before `moment`.
+    func drop(arrivedBefore moment: Instant, at table: any TablePort) {
+        let handedCount = reading.count - gathered.count
+        let overdueCount = reading.prefix(handedCount).prefix { $0.arrivedAt < moment }.count
+        if overdueCount > 0 { table.dropReads(keeping: handedCount - overdueCount) }
+    }
 
     // MARK: Waiting for the log's time
 

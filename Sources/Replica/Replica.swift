@@ -17,6 +17,8 @@ final class Replica {
     let isWitness: Bool
     private let shard: ShardDescription
     private let stalenessMax: TimeSpan
+    /// A read that begins later would end after its client's timeout.
+    private let readWaitMax: TimeSpan
     private let limits: ShardLimits
     private let table: any TablePort
     private let network: any NetworkPort
@@ -51,6 +53,7 @@ final class Replica {
         isWitness = group.isWitness
         shard = settings.shard
         stalenessMax = settings.cluster.stalenessMax
+        readWaitMax = settings.cluster.requestTimeout / 10 * 9
         limits = settings.limits
         proposals = ProposalQueue()
         log = ReplicaLog(ledger, compactedUpTo: compactedUpTo, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
@@ -186,7 +189,7 @@ final class Replica {
 
     /// A linearizable read, which only the leader answers.
     func read(_ query: Query, for id: QueryID) {
-        guard reads.count < limits.readsMax else { return onAnswer(.readRefused(id, .busy)) }
+        guard reads.count < limits.readsMax else { return refuseAsBusy(.client(id)) }
         guard let ballot = status.leads, status.isReadable else { return onAnswer(.readRefused(id, notLeader)) }
         let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot)
         expiry.clientRequested(at: read.arrivedAt)
@@ -218,9 +221,7 @@ final class Replica {
 
     /// Reads this replica's table with bounded staleness. Keys expire by the group's time or, with `atLogTime`, by the log's.
     func readLocally(_ query: Query, atLogTime: Bool = false, completion: @escaping (ServiceReply) -> Void) {
-        guard reads.count < limits.readsMax else {
-            return completion(.failed(.busy("shard \(shard.name) has too many reads waiting; try again")))
-        }
+        guard reads.count < limits.readsMax else { return refuseAsBusy(.local(completion)) }
         let read = ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil)
         if atLogTime { startAlone(query, read, at: ReadTime()) } else { start(query, read) }
     }
@@ -259,6 +260,13 @@ final class Replica {
         switch reader {
         case .client(let id): onAnswer(.read(id, outcome))
         case .local(let completion): completion(.outcome(outcome))
+        }
+    }
+
+    private func refuseAsBusy(_ reader: Reader) {
+        switch reader {
+        case .client(let id): onAnswer(.readRefused(id, .busy))
+        case .local(let completion): completion(.failed(.busy("shard \(shard.name) has too many reads waiting; try again")))
         }
     }
 
@@ -327,6 +335,7 @@ final class Replica {
             feed.advance(to: snapshot.appliedUpTo)
             step(.snapshotInstalled(snapshot))
         case .pendingQueries(let queries): reads.expectPostponed(queries)
+        case .readsDropped(let count): for _ in 0..<count { refuseAsBusy(reads.takeRead().reader) }
         case .expiry(let report):
             expiry.received(report, isLeader: status.leads != nil)
             timing.requestIteration()
@@ -337,6 +346,7 @@ final class Replica {
                 if case .failed(.expiryPending) = outcome { postpone(reads.takeRead()) } else { finish(reads.takeRead(), outcome) }
             }
             if reads.takeConfirmationWanted() { step(.confirmationWanted) }
+            reads.drop(arrivedBefore: timing.now - readWaitMax, at: table)
         case .hashed, .rowsHashed, .tableDurable, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused, .jobDone: break
         }
     }

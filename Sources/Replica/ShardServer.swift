@@ -157,13 +157,15 @@ package final class ShardServer: CommandExecutor {
             blockedClientQueue.take(token, from: node, wait)
             updateChangeReporting()
         case .query(let token, .read(let stop as StopAwaiting)):
-            blockedClients?.leave(node, stop.arrival)
+            blockedClients?.leave(node, stop)
             loopback.send(.answer(token: token, .done), to: node)
         case .query(let token, .modifiedSlots) where replica.status.level == .first:
             // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
             loopback.send(.queryRefused(token: token, replica.notLeader), to: node)
         case .query(let token, let query):
             let id = QueryID(node: node, token: token)
+            // A node repeats overdue reads. The first copy's answer serves both.
+            guard !replica.reads.contains(id) else { return }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: id) }
             replica.read(query, for: id)
         case .outcome, .refused, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
@@ -193,7 +195,9 @@ package final class ShardServer: CommandExecutor {
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
             replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots, of: replica.group, at: timing.now)
-        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .expiry, .roomChanged, .snapshotInstalled: break
+        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .readsDropped, .expiry, .roomChanged,
+            .snapshotInstalled:
+            break
         }
         deliverLocal()
         timing.requestIteration()

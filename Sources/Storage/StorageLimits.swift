@@ -14,6 +14,8 @@ package struct StorageLimits: Hashable, Sendable {
     /// Rows that were used lately stay in memory, up to this many bytes. So do as many bytes of the elements that were written lately. The
     /// table's share of a `CacheBudget` replaces this limit.
     package var cachedBytesMax = 64 << 20
+    /// Once reads have looked at this many elements, the table's other work comes before the next read. They take a few milliseconds.
+    package var readWorkMax: Int = 4096
     /// Recovery reads at most this many bytes and rows of the log at a time and applies them again. A start leaves the last such piece to the
     /// replica, which already serves.
     package var replayBytesMax = 8 << 20

@@ -74,7 +74,7 @@ final class Reports: Sendable {
                     case .roomChanged(let hasRoom): seen.room.append(hasRoom)
                     case .applied(let slot, _): seen.appliedUpTo = slot
                     case .tableDurable(let slot): seen.durableUpTo = slot
-                    case .pendingQueries, .expiry, .hashed, .rowsHashed, .snapshotOffered, .snapshotRead, .snapshotStored,
+                    case .pendingQueries, .readsDropped, .expiry, .hashed, .rowsHashed, .snapshotOffered, .snapshotRead, .snapshotStored,
                         .snapshotInstalled, .snapshotRefused, .jobDone:
                         break
                     case .answers(let answers): seen.outcomes += answers

@@ -124,6 +124,33 @@ import Testing
         #expect(clients.told == [2, 3])
     }
 
+    @Test func elementsOfSeveralKeysGoToThoseWhoHaveWaitedLongest() throws {
+        let clients = try Clients()
+        clients.wait(3, for: "low")
+        clients.wait(2, for: "high")
+        clients.wait(1, for: "high", "low")
+        clients.run("RPUSH from 1 2")
+        clients.shard.server.execute(.mutation(.request("RPUSH low 1")), isLocal: false) { _ in }
+        clients.run("RPUSH high 1")
+        #expect(clients.told.first == 1 && clients.told.count == 2)
+    }
+
+    @Test func aJobCostsTheSameReadsHoweverManyWait() throws {
+        let counts = try [10, 1000].map { (waiterCount: Int64) in
+            let clients = try Clients()
+            for arrival in 1...waiterCount { clients.wait(arrival, for: "high", "normal") }
+            let before = clients.shard.queries.count
+            for job in 1...Int64(5) {
+                clients.run("RPUSH normal job")
+                clients.run("LPOP normal")
+                clients.wait(waiterCount + job, for: "high", "normal")
+            }
+            #expect(clients.told == [1, 2, 3, 4, 5])
+            return clients.shard.queries[before...].reduce(0) { $0 + $1.bytes.count }
+        }
+        #expect(counts[0] == counts[1])
+    }
+
     @Test func whoFindsNothingKeepsItsPlace() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")

@@ -202,7 +202,17 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
+    /// All that the table was handed.
+    private(set) var queries: [Query] = []
+    /// If it is set, the test answers them.
+    var holdsReads = false
+    private(set) var keptReadCounts: [Int] = []
+
+    func dropReads(keeping count: Int) { keptReadCounts.append(count) }
+
     func read(_ queries: [Query], at time: ReadTime) {
+        self.queries += queries
+        guard !holdsReads else { return }
         pending.append { [unowned self] in
             server.completed(.answers(queries.map { (try? machine.answer($0, from: rows, at: time.time)) ?? .done }))
         }

@@ -18,6 +18,8 @@ import Testing
         func runIfIdle(_ work: () -> Bool) -> Bool { waiting.withLock { $0.isEmpty } && work() }
         func run() { while let work = waiting.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) { work() } }
 
+        func runFirst(_ count: Int) { for _ in 0..<count { waiting.withLock { $0.removeFirst() }() } }
+
         func runDelayed() {
             for work in delayed.withLock({ exchange(&$0, with: []) }) { work() }
             run()
@@ -94,6 +96,29 @@ import Testing
     func aLongReadIsLeftToTheThread(line: String) throws {
         let table = try open(requests: Self.collections)
         for _ in 0..<2 { #expect(!isAnsweredAtOnce(line, by: table)) }
+    }
+
+    @Test(arguments: ["ZRANGE ranking 0 -1", "ZINTERCARD 2 ranking ranking"])
+    func entriesPassTheReadsThatWaitBehindALongOne(line: String) throws {
+        let table = try open(requests: Self.collections) { $0.readWorkMax = 1000 }
+        table.read([.request(line), .request(line)])
+        for _ in 0..<3 { table.read([.request(line)]) }
+        table.read([.get(key: bytes("key2"))])
+        table.apply([set(104, "key2", "new")])
+        thread.runFirst(6)
+        #expect(recorder.seen.answers.count == 1 && recorder.seen.appliedUpTo == [Slot(104)])
+        thread.run()
+        #expect(recorder.seen.answers.count == 6 && recorder.lastAnswer == .value(bytes("new")))
+    }
+
+    @Test func droppedReadsDoNotRun() throws {
+        let table = try open(requests: Self.collections) { $0.readWorkMax = 1000 }
+        table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 5) + [.get(key: bytes("key2"))])
+        table.dropReads(keeping: 1)
+        table.read([.get(key: bytes("key3"))])
+        thread.run()
+        #expect(recorder.seen.droppedReadCount == 4)
+        #expect(recorder.seen.answers.dropFirst() == [.value(bytes("value2")), .value(bytes("value3"))])
     }
 
     @Test func cachedRangesJoinAndFollowWrites() throws {

@@ -66,6 +66,7 @@ final class Recorder: Sendable {
         var refusals: [String] = []
         var rowsHashes: [TableHash?] = []
         var pendingQueries: [Query] = []
+        var droppedReadCount = 0
         var expiries: [TableExpiry] = []
     }
 
@@ -93,6 +94,7 @@ final class Recorder: Sendable {
                     case .rowsHashed(let hash): seen.rowsHashes.append(hash)
                     case .answers(let answers): seen.answers += answers
                     case .pendingQueries(let queries): seen.pendingQueries += queries
+                    case .readsDropped(let count): seen.droppedReadCount += count
                     case .expiry(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
                     case .snapshotOffered(let offer): seen.offers.append(offer)

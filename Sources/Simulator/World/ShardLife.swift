@@ -111,7 +111,7 @@ final class ShardLife {
             procedures: life.host?.procedurePort(settings) ?? self, network: self, timing: self, client: ShardClients.init,
             elections: life.elections, leases: node.supportedLevel > .first ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
-            if case .leads(let ballot) = notice { simulation.leads(ballot, shard: ordinal) }
+            if case .leads(let ballot) = notice { simulation.leads(ballot, knowing: self.server.report.chosenUpTo, shard: ordinal) }
             simulation.note("\(label) \(notice)")
         }
         if description.id != ClusterDescription.mapID { server.onChanges = { [weak life] in life?.host?.front.gateway?.changed($0) } }
@@ -237,6 +237,7 @@ extension ShardLife: LedgerPort, TablePort {
     }
 
     func read(_ queries: [Query], at time: ReadTime) { stores?.table.read(queries, at: time) }
+    func dropReads(keeping count: Int) { stores?.table.dropReads(keeping: count) }
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
     func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { stores?.table.answerAtOnce(query, at: time) }

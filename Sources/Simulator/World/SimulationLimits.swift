@@ -71,6 +71,8 @@ struct SimulationLimits {
         }
         gateway.searchedMembersMax = 1
         shard.movedElementsMax = random.pick(isWide ? [256, 16, 16] : [256, 16, 4, 4])
+        gateway.workMax = random.pick([gateway.workMax, gateway.workMax, 24])
+        storage.readWorkMax = random.pick([storage.readWorkMax, 8, 1])
         // With a small α, a new configuration governs before the run ends.
         group.alpha = plan.hasMoves ? 64 : max(group.alpha, 64)
         if plan.witnesses.contains(where: { $0 != nil }) { storage.logBytesMax = usual.storage.logBytesMax }

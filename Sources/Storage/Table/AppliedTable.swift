@@ -63,6 +63,8 @@ struct AppliedTable: ~Copyable {
     private var passedOverUnder: KeyTransfers?
     /// Work that arrived while nothing could be applied, in order.
     var backlog: [TableWork] = []
+    var waitingReads: WaitingReads = WaitingReads()
+    private let readWorkMax: Int
     /// A snapshot is about to replace this table.
     var isPaused = false
 
@@ -104,6 +106,7 @@ struct AppliedTable: ~Copyable {
     private init(path: String, _ memory: Memory, over stored: StoredRows, limits: StorageLimits, hashEvery: UInt64) {
         self.path = path
         self.hashEvery = hashEvery
+        readWorkMax = limits.readWorkMax
         state = memory.state
         schedule = BatchSchedule(
             node: memory.state.owner.node, entryCount: memory.entryCount, byteCount: memory.byteCount, limits)
@@ -212,7 +215,13 @@ struct AppliedTable: ~Copyable {
         return count
     }
 
-    /// As of everything applied. `pending` gets the queries that can't be answered before the log's time has advanced.
+    /// Whether reads have taken so long that other work should come first.
+    var haveReadsHadTurn: Bool { rows.readWork.count >= readWorkMax }
+
+    func beginTurnOfReads() { rows.readWork.count = 0 }
+
+    /// The answers to the first queries, until the reads have had their turn. They are as of everything applied. `pending` gets the queries
+    /// that can't be answered before the log's time has advanced.
     mutating func answers(_ queries: [Query], at time: ReadTime, pending: inout [Query]) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
@@ -221,12 +230,16 @@ struct AppliedTable: ~Copyable {
         do {
             rows.beginReading()
             if time.time <= rows.time || rows.isNothingExpired(at: time.time) {
-                for query in queries { answers.append(try machine.answer(query, from: rows, at: time.time)) }
+                for query in queries where !haveReadsHadTurn {
+                    answers.append(try machine.answer(query, from: rows, at: time.time))
+                    rows.readWork.add(answers[answers.count - 1])
+                }
             } else {
                 var later = rows
                 later.advance(to: time.time)
-                for query in queries {
+                for query in queries where !haveReadsHadTurn {
                     let answer = try machine.answer(query, from: later, at: time.time)
+                    rows.readWork.add(answer)
                     if try time.followsLog && machine.answer(query, from: rows, at: time.time) != answer {
                         answers.append(.failed(.expiryPending))
                         pending.append(query)
@@ -380,6 +393,7 @@ struct AppliedTable: ~Copyable {
     /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
     mutating func take(over other: inout AppliedTable) {
         backlog = other.takeBacklog()
+        waitingReads = other.waitingReads
         flushes = other.flushes
         schedule.takesOver(from: other.schedule)
     }

@@ -44,6 +44,12 @@ extension OverlaidRows {
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         guard limit > 0, !range.isEmpty else { return [] }
+        let found = try cachedElements(in: range, of: collection, limit: limit)
+        if isAnswering { readWork.count += found.count }
+        return found
+    }
+
+    private func cachedElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
         let layers = elementLayers(of: collection)
         let found = try elements(in: range, of: collection, layers, limit: limit)

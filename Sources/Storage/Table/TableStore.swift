@@ -64,6 +64,8 @@ package final class TableStore: TablePort, Sendable {
         executor.enqueue { [self] in take([.read(queries, time)]) }
     }
 
+    package func dropReads(keeping count: Int) { executor.enqueue { [self] in take([.dropReads(keeping: count)]) } }
+
     package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { atOnce { $0.briefAnswer(query, at: time) } }
 
     package func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
@@ -91,6 +93,7 @@ package final class TableStore: TablePort, Sendable {
         guard queries.count <= AppliedTable.briefCountMax else { return false }
         return executor.readIfIdle {
             let answers = table.ifAvailable { table -> [Outcome]? in
+                guard table.waitingReads.isEmpty else { return nil }
                 var answers: [Outcome] = []
                 answers.reserveCapacity(queries.count)
                 for query in queries {
@@ -219,10 +222,21 @@ package final class TableStore: TablePort, Sendable {
             case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
             case .replay(let entries): try apply(entries, isAnswered: false, &table, &after)
             case .read(let queries, let time):
-                var pending: [Query] = []
-                let answers = try table.answers(queries, at: time, pending: &pending)
-                if !pending.isEmpty { after.events.append(.pendingQueries(pending)) }
-                after.events.append(.answers(answers))
+                table.beginTurnOfReads()
+                let count = table.waitingReads.hasTurn ? 0 : try answer(queries, at: time, &table, &after)
+                table.waitingReads.append(queries[count...], at: time)
+                requestTurnOfReads(&table, &after)
+            case .waitingReads:
+                table.waitingReads.hasTurn = false
+                table.beginTurnOfReads()
+                while !table.haveReadsHadTurn, let (queries, time) = table.waitingReads.first {
+                    let count = try answer(queries, at: time, &table, &after)
+                    table.waitingReads.removeFirst(count)
+                }
+                requestTurnOfReads(&table, &after)
+            case .dropReads(let count):
+                let droppedCount = table.waitingReads.drop(keeping: count)
+                if droppedCount > 0 { after.events.append(.readsDropped(droppedCount)) }
             case .job(let job):
                 try table.run(job)
                 after.events.append(.jobDone)
@@ -233,6 +247,24 @@ package final class TableStore: TablePort, Sendable {
             case .call(let body): after.continuations.append(body)
             }
         }
+    }
+
+    /// Returns how many of the queries it has answered.
+    private func answer(
+        _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout TableFollowUp
+    ) throws(StorageError) -> Int {
+        var pending: [Query] = []
+        let answers = try table.answers(queries, at: time, pending: &pending)
+        if !pending.isEmpty { after.events.append(.pendingQueries(pending)) }
+        after.events.append(.answers(answers))
+        return answers.count
+    }
+
+    /// After a long read the next ones wait too, even if they have not come yet: the executor may have hundreds of them before the next entry.
+    private func requestTurnOfReads(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
+        guard applied.haveReadsHadTurn, !applied.waitingReads.hasTurn else { return }
+        applied.waitingReads.hasTurn = true
+        after.continuations.append { [self] in executor.enqueue { [self] in if !table.isClosing { take([.waitingReads]) } } }
     }
 
     private func apply(
@@ -261,6 +293,8 @@ enum TableWork: Sendable {
     /// Entries whose commands need no answer.
     case replay([SlottedEntry])
     case read([Query], ReadTime)
+    case waitingReads
+    case dropReads(keeping: Int)
     case job(any TableJob)
     case findExpired(UInt64, fromStart: Bool)
     /// Everything that a start has left is applied. The file was mapped for that.

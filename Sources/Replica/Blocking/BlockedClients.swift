@@ -1,0 +1,161 @@
+import Commands
+internal import DequeModule
+import Paxos
+import Rows
+import ShardState
+
+/// Clients of all nodes that wait for an element of a list or a sorted set, or for an entry of a stream (`BLPOP` and its relatives). The leader keeps
+/// them in order of arrival, and wakes one client for each element. That client then sends the command that takes the element.
+///
+/// Nothing is lost with the leader: the nodes retry at its successor, with their clients' arrival times.
+final class BlockedClients {
+    private static let questionsMax: Int = 256
+
+    /// Unowned, because the replica keeps the completions of `read`, which keep this object.
+    private unowned let replica: Replica
+    private let loopback: Loopback
+    private let read: (Query, @escaping (Outcome?) -> Void) -> Void
+
+    private var lines: WaitingLines = WaitingLines()
+    private var reservations: Reservations = Reservations()
+    /// The clients that have just come. A key of another type is an error for them, and not for those that have waited.
+    private var newcomers: Deque<Waiter> = []
+    private var isChecking = false
+
+    init(_ replica: Replica, loopback: Loopback, read: @escaping (Query, @escaping (Outcome?) -> Void) -> Void) {
+        self.replica = replica
+        self.loopback = loopback
+        self.read = read
+    }
+
+    /// Whether the table has to report changes. A reserved element counts until it is taken.
+    var isNeeded: Bool { !lines.isEmpty || !reservations.isEmpty }
+
+    func take(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
+        let id = QueryID(node: node, token: token)
+        guard replica.status.leads != nil else { return refuse(id) }
+        let waiter = Waiter(id, command, until: replica.timing.now + ShardLimits.longPollTime)
+        for earlier in lines.waiters(of: waiter.client) where earlier.id == id { lines.remove(earlier) }
+        // A client that asks again has not got its element.
+        release(command.keys, of: waiter.client)
+        lines.insert(waiter)
+        if !command.hasWaited { newcomers.append(waiter) }
+        check()
+    }
+
+    /// The client has timed out or disconnected. Another client can have its element.
+    func leave(_ node: NodeID, _ command: StopAwaiting) {
+        let client = Waiter.Client(node: node, arrival: command.arrival)
+        for waiter in lines.waiters(of: client) { answer(waiter, isWoken: false) }
+        release(command.keys, of: client)
+        check()
+    }
+
+    private func release(_ keys: [Key], of client: Waiter.Client) {
+        for key in keys where reservations.end(key, for: client) { lines.recheck(key: key) }
+    }
+
+    /// If the client is not woken and still waits, its node asks again.
+    private func answer(_ waiter: Waiter, isWoken: Bool) {
+        guard !waiter.isGone else { return }
+        lines.remove(waiter)
+        loopback.send(.answer(token: waiter.id.token, .integer(isWoken ? 1 : 0)), to: waiter.id.node)
+    }
+
+    private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeader), to: id.node) }
+
+    // MARK: Events
+
+    /// Call this whenever this replica may have lost the leadership.
+    func followLeader() {
+        guard isNeeded, replica.status.leads == nil else { return }
+        reservations = Reservations()
+        for waiter in lines.all {
+            lines.remove(waiter)
+            refuse(waiter.id)
+        }
+    }
+
+    private static let takingEvents: Set<String> = ["lpop", "rpop", "zpopmin", "zpopmax"]
+
+    /// Nil if any key may have changed.
+    func changed(_ changes: KeyChanges?) {
+        guard isNeeded else { return }
+        guard let changes, !changes.isFlushed else {
+            lines.recheckAll()
+            return check()
+        }
+        for change in changes.changes {
+            if change.events.isEmpty || change.events.contains(where: { Self.takingEvents.contains($0.name) }) {
+                reservations.endFirst(of: change.key)
+            }
+            lines.recheck(key: change.key)
+        }
+        check()
+    }
+
+    var deadline: Instant { min(lines.firstDue?.until ?? .distantFuture, reservations.deadline) }
+
+    func tick() {
+        let now = replica.timing.now
+        while let waiter = lines.firstDue, waiter.until <= now { answer(waiter, isWoken: false) }
+        while let key = reservations.endOneDue(at: now) { lines.recheck(key: key) }
+        check()
+    }
+
+    // MARK: Waking
+
+    /// Each answer counts what there is to take. Nil stands for an error.
+    private typealias Answers = [AwaitElements: Int64?]
+
+    private func check() {
+        guard !isChecking else { return }
+        let waited = lines.takeUnchecked(atMost: Self.questionsMax)
+        var (questions, new): ([AwaitElements], [Waiter]) = (waited, [])
+        while questions.count < 2 * Self.questionsMax, let waiter = newcomers.popFirst() {
+            guard !waiter.isGone else { continue }
+            new.append(waiter)
+            questions += waiter.questions.map(\.ofNewcomer)
+        }
+        guard !questions.isEmpty else { return }
+        isChecking = true
+        read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [self] outcome in
+            isChecking = false
+            if outcome == .failed(.keysElsewhere) {
+                // Another shard has some of the keys. The nodes ask again, and find it.
+                for waiter in waited.flatMap(lines.waiters(asking:)) + new { answer(waiter, isWoken: false) }
+                return check()
+            }
+            guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else { return }
+            var answers: Answers = [:]
+            for case (let question, .integers(let counts)) in zip(questions, outcomes) { answers[question] = counts.first }
+            wake(asking: waited, answers)
+            for waiter in new where waiter.questions.contains(where: { answers[$0.ofNewcomer] == .some(nil) }) {
+                answer(waiter, isWoken: true)
+            }
+            check()
+        }
+    }
+
+    /// Wakes one client for each element, and those first that have waited longest.
+    private func wake(asking questions: [AwaitElements], _ answers: Answers) {
+        // An error takes nothing from the others, and neither does a client that only reads a stream.
+        for question in questions where answers[question] == .some(nil) || !question.takesElement && answers[question] != 0 {
+            for waiter in lines.waiters(asking: question) { answer(waiter, isWoken: true) }
+        }
+        func hasElement(_ question: AwaitElements) -> Bool { (answers[question] ?? 0) ?? 0 > reservations.count(of: question.keys[0]) }
+        var open = questions.filter(hasElement)
+        while let waiter = open.compactMap(lines.first(asking:)).min(by: { $0.client.arrival < $1.client.arrival }),
+            let question = waiter.questions.first(where: hasElement)
+        {
+            reservations.add(question.keys[0], for: waiter.client, at: replica.timing.now)
+            answer(waiter, isWoken: true)
+            open = open.filter(hasElement)
+        }
+    }
+}
+
+extension AwaitElements {
+    fileprivate var takesElement: Bool { if case .entries = awaited { false } else { true } }
+    fileprivate var ofNewcomer: AwaitElements { AwaitElements(keys: keys, awaited: awaited) }
+}

@@ -1,0 +1,56 @@
+internal import DequeModule
+import Paxos
+import Rows
+
+/// The elements that are reserved for woken clients, until the table applies their commands.
+struct Reservations {
+    private final class Reservation {
+        let key: Key
+        let client: Waiter.Client
+        let until: Instant
+        var isOver: Bool = false
+
+        init(key: Key, client: Waiter.Client, until: Instant) { (self.key, self.client, self.until) = (key, client, until) }
+    }
+
+    /// A woken client that does not take its element within this time counts as disconnected.
+    private static let timeout: TimeSpan = .milliseconds(1000)
+
+    private var byKey: [Key: Deque<Reservation>] = [:]
+    /// Ascending by `until`. Those that are over leave once they are first.
+    private var byDeadline: Deque<Reservation> = []
+
+    var isEmpty: Bool { byDeadline.isEmpty }
+    var deadline: Instant { byDeadline.first?.until ?? .distantFuture }
+
+    func count(of key: Key) -> Int64 { Int64(byKey[key]?.count ?? 0) }
+
+    mutating func add(_ key: Key, for client: Waiter.Client, at now: Instant) {
+        let reservation = Reservation(key: key, client: client, until: now + Self.timeout)
+        byKey[key, default: []].append(reservation)
+        byDeadline.append(reservation)
+    }
+
+    /// An element of the key has been taken.
+    mutating func endFirst(of key: Key) { if byKey[key] != nil { end(at: 0, of: key) } }
+
+    /// Returns whether the client had one.
+    mutating func end(_ key: Key, for client: Waiter.Client) -> Bool {
+        guard let index = byKey[key]?.firstIndex(where: { $0.client == client }) else { return false }
+        end(at: index, of: key)
+        return true
+    }
+
+    /// Returns the key of one whose time is up.
+    mutating func endOneDue(at now: Instant) -> Key? {
+        guard let first = byDeadline.first, first.until <= now else { return nil }
+        endFirst(of: first.key)
+        return first.key
+    }
+
+    private mutating func end(at index: Int, of key: Key) {
+        byKey[key]?.remove(at: index).isOver = true
+        if byKey[key]?.isEmpty == true { byKey[key] = nil }
+        while byDeadline.first?.isOver == true { byDeadline.removeFirst() }
+    }
+}

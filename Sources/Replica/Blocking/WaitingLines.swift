@@ -1,0 +1,118 @@
+import Commands
+internal import DequeModule
+import Paxos
+import Rows
+
+/// A client's request to be woken, as its leader has it.
+final class Waiter {
+    /// Identifies the client over all its requests.
+    struct Client: Hashable {
+        let node: NodeID
+        let arrival: Int64
+    }
+
+    let id: QueryID
+    let client: Client
+    /// One for each of its keys, in their order. Clients that wait for the same thing have the same question.
+    let questions: [AwaitElements]
+    let until: Instant
+    fileprivate(set) var isGone: Bool = false
+
+    init(_ id: QueryID, _ command: AwaitElements, until: Instant) {
+        (self.id, self.until) = (id, until)
+        client = Client(node: id.node, arrival: command.arrival)
+        questions = command.keys.indices.map { index in
+            var awaited = command.awaited
+            if case .entries(let ids) = awaited { awaited = .entries([ids[index]]) }
+            return AwaitElements(keys: [command.keys[index]], awaited: awaited, hasWaited: true)
+        }
+    }
+}
+
+/// A leader's waiters, in one line for each question. No change goes through all waiters.
+struct WaitingLines {
+    private struct Line {
+        /// Ascending by arrival.
+        var waiters: Deque<Waiter> = []
+        var isUnchecked: Bool = false
+    }
+
+    private var lines: [AwaitElements: Line] = [:]
+    private var questionsByKey: [Key: [AwaitElements]] = [:]
+    private var byClient: [Waiter.Client: [Waiter]] = [:]
+    /// Ascending by `until`. Those that are gone leave once they are first.
+    private var byDeadline: Deque<Waiter> = []
+    /// The questions that have to be asked again. Some may have no line any more.
+    private var unchecked: Deque<AwaitElements> = []
+
+    var isEmpty: Bool { byDeadline.isEmpty }
+    var all: [Waiter] { byDeadline.filter { !$0.isGone } }
+    var firstDue: Waiter? { byDeadline.first }
+
+    func waiters(of client: Waiter.Client) -> [Waiter] { byClient[client] ?? [] }
+    func waiters(asking question: AwaitElements) -> [Waiter] { Array(lines[question]?.waiters ?? []) }
+    func first(asking question: AwaitElements) -> Waiter? { lines[question]?.waiters.first }
+
+    mutating func insert(_ waiter: Waiter) {
+        byClient[waiter.client, default: []].append(waiter)
+        byDeadline.append(waiter)
+        for question in waiter.questions {
+            if lines[question] == nil { questionsByKey[question.keys[0], default: []].append(question) }
+            let index = Self.end(of: waiter.client.arrival, in: lines[question]?.waiters ?? [])
+            lines[question, default: Line()].waiters.insert(waiter, at: index)
+            recheck(question)
+        }
+    }
+
+    mutating func remove(_ waiter: Waiter) {
+        guard !waiter.isGone else { return }
+        waiter.isGone = true
+        byClient[waiter.client]?.removeAll { $0 === waiter }
+        if byClient[waiter.client]?.isEmpty == true { byClient[waiter.client] = nil }
+        while byDeadline.first?.isGone == true { byDeadline.removeFirst() }
+        for question in waiter.questions {
+            guard let index = lines[question].flatMap({ Self.index(of: waiter, in: $0.waiters) }) else { continue }
+            lines[question]?.waiters.remove(at: index)
+            guard lines[question]?.waiters.isEmpty == true else { continue }
+            lines[question] = nil
+            questionsByKey[question.keys[0]]?.removeAll { $0.awaited == question.awaited }
+            if questionsByKey[question.keys[0]]?.isEmpty == true { questionsByKey[question.keys[0]] = nil }
+        }
+    }
+
+    private static func index(of waiter: Waiter, in waiters: Deque<Waiter>) -> Int? {
+        waiters[..<end(of: waiter.client.arrival, in: waiters)].lastIndex { $0 === waiter }
+    }
+
+    /// The index of the first waiter that has arrived later.
+    private static func end(of arrival: Int64, in waiters: Deque<Waiter>) -> Int {
+        var (low, high) = (0, waiters.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if waiters[middle].client.arrival <= arrival { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
+    // MARK: Checks
+
+    mutating func recheck(key: Key) { for question in questionsByKey[key] ?? [] { recheck(question) } }
+
+    mutating func recheckAll() { for waiter in all { for question in waiter.questions { recheck(question) } } }
+
+    private mutating func recheck(_ question: AwaitElements) {
+        guard lines[question]?.isUnchecked == false else { return }
+        lines[question]?.isUnchecked = true
+        unchecked.append(question)
+    }
+
+    mutating func takeUnchecked(atMost countMax: Int) -> [AwaitElements] {
+        var questions: [AwaitElements] = []
+        while questions.count < countMax, let question = unchecked.popFirst() {
+            guard lines[question]?.isUnchecked == true else { continue }
+            lines[question]?.isUnchecked = false
+            questions.append(question)
+        }
+        return questions
+    }
+}

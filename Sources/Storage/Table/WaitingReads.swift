@@ -1,0 +1,46 @@
+import Commands
+import Replica
+import ShardState
+
+/// The reads that wait behind a long one, in their order. The table takes them in turns with its other work.
+struct WaitingReads {
+    /// Those before `start` are done.
+    private var reads: [(query: Query, time: ReadTime)] = []
+    private var start: Int = 0
+    /// A `TableWork.waitingReads` is under way.
+    var hasTurn: Bool = false
+
+    var isEmpty: Bool { start == reads.count }
+
+    mutating func append(_ queries: ArraySlice<Query>, at time: ReadTime) { for query in queries { reads.append((query, time)) } }
+
+    /// The first reads that have the same time, but no more than a turn is likely to take.
+    var first: (queries: [Query], time: ReadTime)? {
+        guard !isEmpty else { return nil }
+        let time = reads[start].time
+        return (reads[start...].prefix(AppliedTable.briefCountMax).prefix { $0.time == time }.map(\.query), time)
+    }
+
+    mutating func removeFirst(_ count: Int) {
+        start += count
+        guard 2 * start >= reads.count else { return }
+        reads.removeFirst(start)
+        start = 0
+    }
+
+    /// Removes the oldest ones, and returns how many.
+    mutating func drop(keeping count: Int) -> Int {
+        let droppedCount = max(0, reads.count - start - count)
+        removeFirst(droppedCount)
+        return droppedCount
+    }
+}
+
+/// Counts the work of reads, which can't change their rows. One unit is an element.
+final class ReadWork {
+    private static let bytesOfUnit: Int = 256
+
+    var count: Int = 0
+
+    func add(_ answer: Outcome) { count += 1 + answer.byteCount / Self.bytesOfUnit }
+}

@@ -1,0 +1,44 @@
+import Commands
+import Paxos
+import Replica
+import ShardState
+import Testing
+
+/// Reads that wait at a busy table.
+@Suite struct OverdueReadTests {
+    private let shard: LoneShard
+
+    init() throws {
+        shard = try LoneShard()
+        shard.run()
+        shard.holdsReads = true
+    }
+
+    @Test func aReadThatIsSentAgainRunsOnce() {
+        var reply: ServiceReply?
+        let count = shard.queries.count
+        shard.server.execute(.query(.get(key: [1])), isLocal: false) { reply = $0 }
+        shard.run(for: .milliseconds(3500))
+        #expect(shard.queries.count == count + 1)
+        shard.tell(.answers([.value([2])]))
+        #expect(reply == .outcome(.value([2])))
+    }
+
+    @Test func readsThatWouldEndAfterTheirTimeoutAreDropped() {
+        var replies: [ServiceReply] = []
+        func read(_ count: Int, thenWait milliseconds: Int64) {
+            for _ in 0..<count { shard.server.execute(.query(.get(key: [1])), isLocal: false) { replies.append($0) } }
+            shard.run(for: .milliseconds(milliseconds))
+        }
+        read(4, thenWait: 4000)
+        shard.server.completed(.answers([.value(nil)]))
+        #expect(shard.keptReadCounts.isEmpty)
+        read(1, thenWait: 600)
+        shard.server.completed(.answers([.value(nil)]))
+        #expect(shard.keptReadCounts == [1])
+        shard.server.completed(.readsDropped(2))
+        shard.server.completed(.answers([.value([5])]))
+        let areBusy = replies.map { if case .failed(.busy) = $0 { true } else { false } }
+        #expect(areBusy == [false, false, true, true, false] && replies.last == .outcome(.value([5])))
+    }
+}
