@@ -88,9 +88,9 @@ final class PipelineOrder {
     /// The procedure has begun in the connection's flow.
     func take(_ procedure: Procedure, _ sequence: Int) {
         handler.flow.procedureCount += 1
-        guard keepsOrder(procedure.keys.first) else {
+        if !keepsOrder(procedure.keys.first), let older = olderForm(of: procedure) {
             sendProcedures(besides: 1)
-            return send(procedure.withSourcesInRequests, at: nil, sequence)
+            return send(older, at: nil, sequence)
         }
         if handler.flow.kind == .mutation {
             send(procedure, at: .amongCommands, sequence)
@@ -100,6 +100,13 @@ final class PipelineOrder {
         } else {
             procedures.append((procedure, sequence))
         }
+    }
+
+    /// Nil if a source for each call makes it too large, and a replica of this node can wait for the feature level. A new shard gets that in a moment.
+    private func olderForm(of procedure: Procedure) -> Procedure? {
+        let older = procedure.withSourcesInRequests
+        let fits = Command.mutation(.procedure(older)).byteCount <= handler.gateway.limits.commandBytesMax
+        return fits || service.featureLevel(of: procedure.keys.first) == 0 ? older : nil
     }
 
     /// Call this when no further request can be taken at the moment.

@@ -1,5 +1,6 @@
 import Commands
 import Gateway
+import Hashing
 import NIOCore
 import NIOEmbedded
 import Replica
@@ -67,6 +68,16 @@ import Testing
         try client.send(lines("EVAL x 1 a"))
         try client.send(lines("EVAL x 1 a;SET a 1"))
         #expect(sent == ["first", "behindProcedures"])
+    }
+
+    @Test(arguments: [(2, 2, "script"), (2, 1000, "first"), (0, 1000, "script")] as [(UInt16, Int, String)])
+    func aTransactionThatIsTooLargeWithItsSourcesWaitsForTheLevel(level: UInt16, count: Int, expected: String) throws {
+        client.service.knownLevel = level
+        let source = Array(repeating: UInt8(ascii: " "), count: 20_000)
+        client.gateway.received(.script(source))
+        let hash = String(decoding: SHA1.hexadecimal(source), as: UTF8.self)
+        try client.send(lines("MULTI") + lines("EVALSHA \(hash) 1 a", times: count) + lines("EXEC"))
+        #expect(sent == [expected])
     }
 
     @Test func atAWitnessAReadWaitsForTheWrites() throws {
