@@ -6,11 +6,19 @@ import RESP
 /// A connection may always have one command under way. So a connection that has to wait is processed again when one of its own commands
 /// is answered, and there is no queue of waiting connections.
 final class Admission {
+    fileprivate struct Load {
+        var work: Int = 0
+        var commandCount: Int = 0
+
+        /// Negative work takes a command away.
+        mutating func add(_ change: Int) { (work, commandCount) = (work + change, commandCount + change.signum()) }
+    }
+
     /// One connection's part.
     struct Share {
         fileprivate var work: Int = 0
-        /// That of the commands which have gone to no single shard, or not yet.
-        fileprivate var unroutedWork: Int = 0
+        /// The commands that have gone to no single shard, or not yet.
+        fileprivate var unrouted: Load = Load()
         /// The next command will probably go there too.
         fileprivate var lastShard: Int?
     }
@@ -20,8 +28,8 @@ final class Admission {
     private static let bytesOfWork: Int = 2048
 
     private let workMax: Int
-    private var workByShard: [Int] = []
-    private var work: Int = 0
+    private var byShard: [Load] = []
+    private var total: Load = Load()
     /// Those that have work under way.
     private var connectionCount: Int = 0
 
@@ -34,8 +42,10 @@ final class Admission {
     /// Whether the connection may begin another command. Beyond half of the limit, only those may that have less than an equal part.
     func admits(_ share: Share) -> Bool {
         guard share.work > 0 else { return true }
-        let load = share.lastShard.map { workByShard[$0] + share.unroutedWork } ?? work
-        return load < workMax / 2 || load < workMax && share.work * connectionCount < workMax
+        let (shard, own) = share.lastShard.map { (byShard[$0], share.unrouted) } ?? (total, Load())
+        // Earlier connections may still have their larger parts. The shard's queues count commands.
+        guard shard.commandCount + own.commandCount < workMax / 2 * 3 else { return false }
+        return shard.work + own.work < workMax / 2 || share.work * connectionCount < workMax
     }
 
     func began(_ work: Int, _ share: inout Share) { add(work, at: nil, &share) }
@@ -43,9 +53,9 @@ final class Admission {
     func routed(_ work: Int, to shard: Int?, _ share: inout Share) {
         share.lastShard = shard
         guard let shard else { return }
-        while workByShard.count <= shard { workByShard.append(0) }
-        share.unroutedWork -= work
-        workByShard[shard] += work
+        while byShard.count <= shard { byShard.append(Load()) }
+        share.unrouted.add(-work)
+        byShard[shard].add(work)
     }
 
     func ended(_ command: CommandUnderway, _ share: inout Share) {
@@ -56,7 +66,7 @@ final class Admission {
         if share.work > 0 { connectionCount -= 1 }
         share.work += change
         if share.work > 0 { connectionCount += 1 }
-        work += change
-        if let shard { workByShard[shard] += change } else { share.unroutedWork += change }
+        total.add(change)
+        if let shard { byShard[shard].add(change) } else { share.unrouted.add(change) }
     }
 }

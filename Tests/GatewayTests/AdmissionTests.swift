@@ -42,10 +42,10 @@ import Testing
     @Test func mixedPipelinesSlowDownBeforeTheyFillTheSession() throws {
         let others = try (0..<5).map { _ in try TestClient(beside: first) }
         for other in others { try other.send(lines("SET a 1;GET a", times: 400)) }
-        #expect(service.waitingCount <= 100 + others.count)
+        #expect(service.waitingCount <= 150 + others.count)
         var answerCount = 0
         while service.waitingCount > 0, answerCount < 5000 {
-            #expect(service.waitingCount <= 100 + 2 * others.count)
+            #expect(service.waitingCount <= 150 + 2 * others.count)
             answerOne()
             answerCount += 1
         }
@@ -56,11 +56,19 @@ import Testing
         let late = try TestClient(beside: first)
         try first.send(lines("SET a 1", times: 1000))
         try late.send(lines("SET b 1", times: 1000))
-        #expect(service.waitingCount == 101, "every connection may have one command under way")
-        for _ in 0..<101 { answerOne() }
+        #expect(service.waitingCount == 150)
+        try TestClient(beside: first).send(lines("SET c 1", times: 1))
+        #expect(service.waitingCount == 151, "every connection may have one command under way")
+        for _ in 0..<151 { answerOne() }
         _ = (try first.received(), try late.received())
         for _ in 0..<400 { answerOne() }
         #expect(try first.received() == lines("+OK", times: 200) && late.received() == lines("+OK", times: 200))
+    }
+
+    @Test func wideCommandsOfOthersLeaveAPipelineItsPart() throws {
+        for _ in 0..<3 { try TestClient(beside: first).send(lines("DEL" + String(repeating: " k", count: 1000), times: 1)) }
+        try first.send(lines("SET a 1", times: 150))
+        #expect(service.waitingCount == 3 + 25)
     }
 
     @Test func aFullShardHoldsUpNoOther() throws {
