@@ -111,6 +111,15 @@ import Testing
         #expect(recorder.seen.answers.count == 6 && recorder.lastAnswer == .value(bytes("new")))
     }
 
+    @Test func readsGetAsMuchTimeAsTheEntriesThatHavePassedThem() throws {
+        let table = try open(requests: Self.collections) { $0.readWorkMax = 1000 }
+        table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 40))
+        table.apply([entry(104, .request("RPUSH list" + String(repeating: " x", count: 600)))])
+        thread.runFirst(3)
+        #expect((8...12).contains(recorder.seen.answers.count))
+        thread.run()
+    }
+
     @Test func droppedReadsDoNotRun() throws {
         let table = try open(requests: Self.collections) { $0.readWorkMax = 1000 }
         table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 5) + [.get(key: bytes("key2"))])

@@ -208,6 +208,7 @@ struct AppliedTable: ~Copyable {
             state.time = rows.time
             rowsHashes.append(rows.memory.hash, at: slotted.slot)
             if slotted.slot.rawValue.isMultiple(of: hashEvery) { hashes.append(keepHash(at: slotted.slot)) }
+            rows.effort.addWrite()
             schedule.applied(byteCount: slotted.entry.byteCount)
             count += 1
         }
@@ -216,9 +217,20 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Whether reads have taken so long that other work should come first.
-    var haveReadsHadTurn: Bool { rows.readWork.count >= readWorkMax }
+    var haveReadsHadTurn: Bool { rows.effort.count >= 0 }
 
-    func beginTurnOfReads() { rows.readWork.count = 0 }
+    /// Reads that have waited also get as much as the other work has taken meanwhile.
+    mutating func beginTurnOfReads() {
+        rows.effort.count = -readWorkMax - (waitingReads.hasTurn ? rows.effort.count : 0)
+        waitingReads.hasTurn = false
+    }
+
+    /// Returns true if the reads have used up their turn. Then the caller has to give them another.
+    mutating func endTurnOfReads() -> Bool {
+        waitingReads.hasTurn = haveReadsHadTurn
+        rows.effort.count = 0
+        return waitingReads.hasTurn
+    }
 
     /// The answers to the first queries, until the reads have had their turn. They are as of everything applied. `pending` gets the queries
     /// that can't be answered before the log's time has advanced.
@@ -232,14 +244,14 @@ struct AppliedTable: ~Copyable {
             if time.time <= rows.time || rows.isNothingExpired(at: time.time) {
                 for query in queries where !haveReadsHadTurn {
                     answers.append(try machine.answer(query, from: rows, at: time.time))
-                    rows.readWork.add(answers[answers.count - 1])
+                    rows.effort.add(answers[answers.count - 1])
                 }
             } else {
                 var later = rows
                 later.advance(to: time.time)
                 for query in queries where !haveReadsHadTurn {
                     let answer = try machine.answer(query, from: later, at: time.time)
-                    rows.readWork.add(answer)
+                    rows.effort.add(answer)
                     if try time.followsLog && machine.answer(query, from: rows, at: time.time) != answer {
                         answers.append(.failed(.expiryPending))
                         pending.append(query)

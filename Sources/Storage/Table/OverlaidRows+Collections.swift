@@ -45,7 +45,7 @@ extension OverlaidRows {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         guard limit > 0, !range.isEmpty else { return [] }
         let found = try cachedElements(in: range, of: collection, limit: limit)
-        if isAnswering { readWork.count += found.count }
+        effort.count += found.count
         return found
     }
 
@@ -103,6 +103,7 @@ extension OverlaidRows {
 
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {
         noteElement(at: place, of: collection)
+        effort.addWrite()
         memory.ends.willPut(place, of: collection)
         memory.changes.put(value, at: place, of: collection)
         elementCache.put(value, at: place, of: collection)
@@ -110,6 +111,7 @@ extension OverlaidRows {
 
     mutating func removeElement(at place: [UInt8], of collection: UInt64) throws {
         noteElement(at: place, of: collection)
+        effort.addWrite()
         memory.changes.put(nil, at: place, of: collection)
         elementCache.put(nil, at: place, of: collection)
         guard let part = memory.ends.removed(place, of: collection) else { return }

@@ -41,7 +41,7 @@ struct OverlaidRows: Rows {
     let elementCache: ElementCache
     /// Set while queries and jobs read. Only they fill `elementCache`: the elements that a write reads are mostly those that it replaces.
     var isAnswering: Bool = false
-    let readWork: ReadWork = ReadWork()
+    let effort: TableEffort = TableEffort()
     /// What has been written or removed since the last `takeChanges`, while changes are tracked.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isFlushNoted = false

@@ -222,18 +222,21 @@ package final class TableStore: TablePort, Sendable {
             case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
             case .replay(let entries): try apply(entries, isAnswered: false, &table, &after)
             case .read(let queries, let time):
+                guard !table.waitingReads.hasTurn else {
+                    table.waitingReads.append(queries[...], at: time)
+                    continue
+                }
                 table.beginTurnOfReads()
-                let count = table.waitingReads.hasTurn ? 0 : try answer(queries, at: time, &table, &after)
+                let count = try answer(queries, at: time, &table, &after)
                 table.waitingReads.append(queries[count...], at: time)
-                requestTurnOfReads(&table, &after)
+                endTurnOfReads(&table, &after)
             case .waitingReads:
-                table.waitingReads.hasTurn = false
                 table.beginTurnOfReads()
                 while !table.haveReadsHadTurn, let (queries, time) = table.waitingReads.first {
                     let count = try answer(queries, at: time, &table, &after)
                     table.waitingReads.removeFirst(count)
                 }
-                requestTurnOfReads(&table, &after)
+                endTurnOfReads(&table, &after)
             case .dropReads(let count):
                 let droppedCount = table.waitingReads.drop(keeping: count)
                 if droppedCount > 0 { after.events.append(.readsDropped(droppedCount)) }
@@ -261,9 +264,8 @@ package final class TableStore: TablePort, Sendable {
     }
 
     /// After a long read the next ones wait too, even if they have not come yet: the executor may have hundreds of them before the next entry.
-    private func requestTurnOfReads(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
-        guard applied.haveReadsHadTurn, !applied.waitingReads.hasTurn else { return }
-        applied.waitingReads.hasTurn = true
+    private func endTurnOfReads(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
+        guard applied.endTurnOfReads() else { return }
         after.continuations.append { [self] in executor.enqueue { [self] in if !table.isClosing { take([.waitingReads]) } } }
     }
 

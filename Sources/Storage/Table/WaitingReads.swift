@@ -36,11 +36,17 @@ struct WaitingReads {
     }
 }
 
-/// Counts the work of reads, which can't change their rows. One unit is an element.
-final class ReadWork {
-    private static let bytesOfUnit: Int = 256
+/// Counts a table's work, so that reads and entries get about equal turns. One unit is an element that is read, or half a microsecond.
+/// It is a class, since reads can't change their rows.
+final class TableEffort {
+    private static let bytesOfUnit: Int = 2048
+    private static let unitsOfWrite: Int = 32
 
+    /// It begins below 0 in a turn of reads, which ends at 0.
     var count: Int = 0
 
     func add(_ answer: Outcome) { count += 1 + answer.byteCount / Self.bytesOfUnit }
+
+    /// For an entry, or an element that is written.
+    func addWrite() { count += Self.unitsOfWrite }
 }
