@@ -35,7 +35,7 @@ final class BlockedCommand {
     private var deadline: Scheduled<Void>?
     /// The command itself is under way. What it answers counts, even after the timeout.
     private var isPerforming: Bool = false
-    /// The leader has the client in its queue.
+    /// The leader has the client in its queue, or may keep an element for it.
     private var isQueued: Bool = false
     private var isOver: Bool = false
     private var hasTimedOut: Bool = false
@@ -130,7 +130,12 @@ final class BlockedCommand {
         gateway.service.execute(.command(command)) { [self] reply in
             isPerforming = false
             if hasLeft { return giveBack(reply) }
-            guard reply == .outcome(Self.nothing) || reply == .outcome(.value(nil)) else { return end(with: reply) }
+            guard reply == .outcome(Self.nothing) || reply == .outcome(.value(nil)) else {
+                // The reserved element stays if the command has failed, or has taken one of another key.
+                let hasFailed = if case .outcome(.failed) = reply { true } else { false }
+                if wait.takesElement, wait.keys.count > 1 || hasFailed { isQueued = true }
+                return end(with: reply)
+            }
             if let refusal { return end(with: .failure(refusal)) }
             if hasTimedOut { end(with: .outcome(Self.nothing)) } else { enqueue() }
         }

@@ -105,7 +105,10 @@ package final class ClientHandler: ChannelDuplexHandler {
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             // Treat a blocked client's half-close as a disconnect.
-            if blocked != nil { return context.close(promise: nil) }
+            guard blocked == nil else {
+                flush()
+                return context.close(promise: nil)
+            }
             flow.inputClosed()
             process()
         }

@@ -1,6 +1,7 @@
 import Commands
 import NIOCore
 import NIOEmbedded
+import RESP
 import Replica
 import Routing
 import ShardState
@@ -34,6 +35,24 @@ import Testing
         #expect(try other.ask("RPUSH", "r", "job") == ":1\r\n")
         client.service.answer()
         #expect(try client.received() == "*2\r\n$1\r\nr\r\n$3\r\njob\r\n+PONG\r\n")
+    }
+
+    @Test func repliesBeforeABlockedCommandOutlastAHalfClose() throws {
+        let client = try TestClient()
+        client.service.answersAtOnce = false
+        try client.channel.writeInbound(ByteBuffer(string: "PING\r\nBLPOP q 0\r\n"))
+        client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        #expect(try client.received() == "+PONG\r\n" && !client.isConnected)
+    }
+
+    @Test(arguments: [("BLPOP q 0", false), ("BLPOP q other 0", true), ("BLMOVE q text LEFT LEFT 0", true)])
+    func aCommandThatMayHaveLeftItsElementSaysSo(command: String, isSaid: Bool) throws {
+        let client = try TestClient()
+        try client.send("SET text a\r\nRPUSH q job\r\n")
+        client.service.replies = [.outcome(.integer(1))]
+        try client.send(command + "\r\n")
+        guard case .command(let last)? = client.service.requests.last else { throw RequestError("no command") }
+        #expect((last.operation is StopAwaiting) == isSaid)
     }
 
     @Test func aCommandThatBeginsAfterAHalfCloseDoesNotWait() throws {

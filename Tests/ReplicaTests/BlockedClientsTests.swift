@@ -151,6 +151,17 @@ import Testing
         #expect(counts[0] == counts[1])
     }
 
+    @Test func aCheckThatTheTableHasDroppedIsRepeated() throws {
+        let clients = try Clients()
+        clients.wait(1, for: "q")
+        clients.shard.holdsReads = true
+        clients.run("RPUSH q 1")
+        clients.shard.holdsReads = false
+        clients.shard.server.completed(.readsDropped(1))
+        clients.shard.run(for: .milliseconds(100))
+        #expect(clients.told == [1])
+    }
+
     @Test func whoFindsNothingKeepsItsPlace() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")

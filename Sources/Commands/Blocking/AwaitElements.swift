@@ -22,6 +22,9 @@ package struct AwaitElements: ReadOperation, Hashable {
         if case .entries(let ids) = awaited { awaited = .entries(ids.map { $0 == .lastEntry ? .zero : $0 }) }
     }
 
+    /// A client that only reads a stream takes nothing from the others.
+    package var takesElement: Bool { if case .entries = awaited { false } else { true } }
+
     private var kind: Collection.Kind { if case .elements(let kind) = awaited { kind } else { .stream } }
     private var ids: [StreamID] { if case .entries(let ids) = awaited { ids } else { [] } }
     private var group: Bytes? { if case .groupEntries(let group) = awaited { group } else { nil } }

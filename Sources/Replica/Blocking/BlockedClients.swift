@@ -10,6 +10,7 @@ import ShardState
 /// Nothing is lost with the leader: the nodes retry at its successor, with their clients' arrival times.
 final class BlockedClients {
     private static let questionsMax: Int = 256
+    private static let retryDelay: TimeSpan = .milliseconds(50)
 
     /// Unowned, because the replica keeps the completions of `read`, which keep this object.
     private unowned let replica: Replica
@@ -20,6 +21,8 @@ final class BlockedClients {
     private var reservations: Reservations = Reservations()
     /// The clients that have just come. A key of another type is an error for them, and not for those that have waited.
     private var newcomers: Deque<Waiter> = []
+    /// Set after a check that the table had no time for.
+    private var retryAt: Instant?
     private var isChecking = false
 
     init(_ replica: Replica, loopback: Loopback, read: @escaping (Query, @escaping (Outcome?) -> Void) -> Void) {
@@ -94,12 +97,13 @@ final class BlockedClients {
         check()
     }
 
-    var deadline: Instant { min(lines.firstDue?.until ?? .distantFuture, reservations.deadline) }
+    var deadline: Instant { min(lines.firstDue?.until ?? .distantFuture, reservations.deadline, retryAt ?? .distantFuture) }
 
     func tick() {
         let now = replica.timing.now
         while let waiter = lines.firstDue, waiter.until <= now { answer(waiter, isWoken: false) }
         while let key = reservations.endOneDue(at: now) { lines.recheck(key: key) }
+        if now >= retryAt ?? .distantFuture { retryAt = nil }
         check()
     }
 
@@ -109,7 +113,7 @@ final class BlockedClients {
     private typealias Answers = [AwaitElements: Int64?]
 
     private func check() {
-        guard !isChecking else { return }
+        guard !isChecking, retryAt == nil else { return }
         let waited = lines.takeUnchecked(atMost: Self.questionsMax)
         var (questions, new): ([AwaitElements], [Waiter]) = (waited, [])
         while questions.count < 2 * Self.questionsMax, let waiter = newcomers.popFirst() {
@@ -126,7 +130,12 @@ final class BlockedClients {
                 for waiter in waited.flatMap(lines.waiters(asking:)) + new { answer(waiter, isWoken: false) }
                 return check()
             }
-            guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else { return }
+            guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else {
+                for question in waited { lines.recheck(question) }
+                newcomers += new
+                retryAt = replica.timing.now + Self.retryDelay
+                return replica.timing.requestIteration()
+            }
             var answers: Answers = [:]
             for case (let question, .integers(let counts)) in zip(questions, outcomes) { answers[question] = counts.first }
             wake(asking: waited, answers)
@@ -139,7 +148,7 @@ final class BlockedClients {
 
     /// Wakes one client for each element, and those first that have waited longest.
     private func wake(asking questions: [AwaitElements], _ answers: Answers) {
-        // An error takes nothing from the others, and neither does a client that only reads a stream.
+        // An error takes nothing from the others.
         for question in questions where answers[question] == .some(nil) || !question.takesElement && answers[question] != 0 {
             for waiter in lines.waiters(asking: question) { answer(waiter, isWoken: true) }
         }
@@ -156,6 +165,5 @@ final class BlockedClients {
 }
 
 extension AwaitElements {
-    fileprivate var takesElement: Bool { if case .entries = awaited { false } else { true } }
     fileprivate var ofNewcomer: AwaitElements { AwaitElements(keys: keys, awaited: awaited) }
 }

@@ -38,7 +38,9 @@ struct WaitingLines {
     }
 
     private var lines: [AwaitElements: Line] = [:]
-    private var questionsByKey: [Key: [AwaitElements]] = [:]
+    /// Each with the number of its line, which orders them.
+    private var questionsByKey: [Key: [AwaitElements: Int]] = [:]
+    private var lastLineNumber: Int = 0
     private var byClient: [Waiter.Client: [Waiter]] = [:]
     /// Ascending by `until`. Those that are gone leave once they are first.
     private var byDeadline: Deque<Waiter> = []
@@ -57,7 +59,10 @@ struct WaitingLines {
         byClient[waiter.client, default: []].append(waiter)
         byDeadline.append(waiter)
         for question in waiter.questions {
-            if lines[question] == nil { questionsByKey[question.keys[0], default: []].append(question) }
+            if lines[question] == nil {
+                lastLineNumber += 1
+                questionsByKey[question.keys[0], default: [:]][question] = lastLineNumber
+            }
             let index = Self.end(of: waiter.client.arrival, in: lines[question]?.waiters ?? [])
             lines[question, default: Line()].waiters.insert(waiter, at: index)
             recheck(question)
@@ -75,7 +80,7 @@ struct WaitingLines {
             lines[question]?.waiters.remove(at: index)
             guard lines[question]?.waiters.isEmpty == true else { continue }
             lines[question] = nil
-            questionsByKey[question.keys[0]]?.removeAll { $0.awaited == question.awaited }
+            questionsByKey[question.keys[0]]?[question] = nil
             if questionsByKey[question.keys[0]]?.isEmpty == true { questionsByKey[question.keys[0]] = nil }
         }
     }
@@ -96,11 +101,14 @@ struct WaitingLines {
 
     // MARK: Checks
 
-    mutating func recheck(key: Key) { for question in questionsByKey[key] ?? [] { recheck(question) } }
+    mutating func recheck(key: Key) {
+        guard let questions = questionsByKey[key] else { return }
+        for (question, _) in questions.sorted(by: { $0.value < $1.value }) { recheck(question) }
+    }
 
     mutating func recheckAll() { for waiter in all { for question in waiter.questions { recheck(question) } } }
 
-    private mutating func recheck(_ question: AwaitElements) {
+    mutating func recheck(_ question: AwaitElements) {
         guard lines[question]?.isUnchecked == false else { return }
         lines[question]?.isUnchecked = true
         unchecked.append(question)
