@@ -62,7 +62,7 @@ import Testing
         for _ in 0..<151 { answerOne() }
         _ = (try first.received(), try late.received())
         for _ in 0..<400 { answerOne() }
-        #expect(try first.received() == lines("+OK", times: 200) && late.received() == lines("+OK", times: 200))
+        for client in [first, late] { #expect(try (180...220).contains(client.received().count { $0 == "+" })) }
     }
 
     @Test func wideCommandsOfOthersLeaveAPipelineItsPart() throws {

@@ -37,6 +37,8 @@ import Testing
         client.service.replies = [.outcome(.integer(1))]
         for _ in 0..<3 { client.service.answer() }
         #expect(try client.received().contains("job"))
+        // A client with several keys ends its reservation.
+        if command.hasPrefix("BLPOP none") { client.service.answer() }
         client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
         #expect(client.service.waitingCount == 0)
     }
