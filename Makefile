@@ -17,6 +17,8 @@ PREFIX ?= /usr/local
 DESTDIR ?=
 # Tests over real sockets run after those that compute, which would hold the threads that they wait on.
 SOCKETS = 'TransportTests|GatewayTests'
+# Thousands of lines follow a failure, and it may name the seed that repeats it. So the failures are printed again at the end.
+FAILURES_LAST = --xunit-output .build/results.xml || { grep -hs -B1 '<failure' .build/results*.xml | cut -c1-800; exit 1; }
 # The commit of the last release: docs/upgrading.md.
 RELEASED ?= ef82275
 # For `make second-opinion`, `make simulate` and `make fuzz`.
@@ -68,9 +70,10 @@ endif
 	@.build/decree demo $(DEMO)
 
 test: dependencies ## build everything and run all tests
-	$(SWIFT) test $(LAYERS) --skip ClusterTests --skip $(SOCKETS)
-	$(SWIFT) test $(LAYERS) --skip-build --filter $(SOCKETS)
-	$(SWIFT) test $(LAYERS) --skip-build --filter ClusterTests
+	@rm -f .build/results*.xml
+	$(SWIFT) test $(LAYERS) --skip ClusterTests --skip $(SOCKETS) $(FAILURES_LAST)
+	$(SWIFT) test $(LAYERS) --skip-build --filter $(SOCKETS) $(FAILURES_LAST)
+	$(SWIFT) test $(LAYERS) --skip-build --filter ClusterTests $(FAILURES_LAST)
 
 released: dependencies ## build the last release for test-upgrade; on a clean machine do this first, which saves a build
 	@scripts/released-program $(RELEASED) || [ $$? -eq 3 ]
