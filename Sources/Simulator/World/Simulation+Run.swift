@@ -134,9 +134,12 @@ extension Simulation {
     /// Runs until every table is committed and no work is under way. That needs the right moment, because short sessions are kept alive all
     /// the time. It may take long, because a seed may have the log compacted in steps of a single slot.
     private func rest() {
-        for _ in 0..<400 {
-            let before = chosen.map(\.entries.count)
-            run(for: .milliseconds(250))
+        var (counts, changedAt) = (chosen.map(\.entries.count), now)
+        // Sessions are kept alive at fixed intervals. Steps as long as the pause itself could miss every gap between those entries.
+        for _ in 0..<4000 {
+            run(for: .milliseconds(25))
+            if counts != chosen.map(\.entries.count) { (counts, changedAt) = (chosen.map(\.entries.count), now) }
+            guard now >= changedAt + .milliseconds(250) else { continue }
             // A leader keeps what it sent to a node that does not come back, so its queues need not be empty.
             let isQuiet = nodes.allSatisfy { node in
                 nodes.contains(where: \.isOut)
@@ -146,7 +149,10 @@ extension Simulation {
             }
             // A node that has found a wrong table starts again, and writes what it has applied only after its first seconds.
             let areSettled = nodes.allSatisfy { now >= $0.startedAt + .milliseconds(3_000) }
-            if isQuiet, areSettled, areTablesEqual, before == chosen.map(\.entries.count), areLogsTidy { return }
+            guard isQuiet, areSettled, areTablesEqual else { continue }
+            if areLogsTidy { return }
+            // Reading all ledgers is too slow for each step.
+            changedAt = now
         }
     }
 
