@@ -14,6 +14,8 @@ final class KeyExpiry {
         /// The newest time that a proposal carries.
         var loggedTime: UInt64 = 0
         var isSearching: Bool = false
+        /// The time of the last search.
+        var searchedAt: UInt64 = 0
         /// The next search also has to report the keys that earlier ones have reported.
         var searchesFromStart: Bool = true
         /// Proposals with expired keys that are not applied yet.
@@ -95,7 +97,7 @@ final class KeyExpiry {
         }
         guard let time = clock.time(at: now), let dueAt = searchDueAt, dueAt <= time else { return }
         table.findExpired(at: time, fromStart: term.searchesFromStart)
-        (term.isSearching, term.searchesFromStart) = (true, false)
+        (term.isSearching, term.searchesFromStart, term.searchedAt) = (true, false, time)
     }
 
     /// The next moment at which `tick` has something to do.
@@ -140,7 +142,9 @@ final class KeyExpiry {
     func logTimeForRead() { if let time, term.loggedTime < time { logTime(removing: []) } }
 
     private func logTime(removing keys: [[UInt8]]) {
-        guard let time else { return }
+        guard var time else { return }
+        // A correction may have set the time back since the search. The keys would then stay, and the table names each only once.
+        if !keys.isEmpty { time = max(time, term.searchedAt) }
         term.loggedTime = max(term.loggedTime, time)
         if keys.isEmpty, proposals.updateTimeOfLast(to: time) { return }
         for command in limits.removals(of: keys, at: time) { proposals.addOwn(command, of: node) }

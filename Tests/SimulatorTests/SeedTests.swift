@@ -62,6 +62,9 @@ struct SeedTests {
     /// In this run a fetch has long timeouts after a partition, and then turns to a node that is down.
     @Test func aCandidateDoesNotWaitForADeadPeer() { expectKept(SimulationOptions(seed: 326_990_143_877, profile: .wan)) }
 
+    /// In this run the leader's time is corrected backwards between a search for expired keys and their removal.
+    @Test func anExpiredKeyGoesAfterACorrection() { expectKept(SimulationOptions(seed: 997_801_708_888, profile: .chaos)) }
+
     @Test func seedsNeverTriedBeforeKeepTheirPromises() {
         let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
         print("fresh seeds from \(first)")
