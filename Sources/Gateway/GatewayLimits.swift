@@ -18,8 +18,8 @@ package struct GatewayLimits: Hashable, Sendable {
     package var unfinishedBytesMax = 1 << 30
     /// Unanswered commands of one client. At this number, no further request is taken.
     package var outstandingMax = 1024
-    /// The work that the clients of a node have under way at one shard (`Admission`). At this limit pipelines wait. A leader needs about a tenth
-    /// of a second for it.
+    /// The work that the clients of a node have under way at one shard (`Admission`). At this limit pipelines wait, so that a leader
+    /// can apply it well within `request-timeout`.
     package var workMax: Int = 4096
     /// Replies that a client's channel may hold, in bytes, before it is given more. A longer reply is sent in pieces.
     package var heldOutputBytes = 1 << 20
