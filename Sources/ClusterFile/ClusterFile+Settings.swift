@@ -3,9 +3,9 @@ import ShardState
 import Sharding
 
 extension ClusterFile {
-    /// Several keys and values are in memory at a time, and two values (`SET … IFEQ`) must fit into one write.
+    /// A key and its value must fit into one message between nodes.
     private static let keyBytesLimit = 1...SessionCommand.keyBytesMax
-    private static let valueBytesLimit = 1...4_000_000
+    private static let valueBytesLimit = 1...(64 << 20)
     /// A follower that has missed a handover or two must not need a snapshot, and a log must hold more than one message.
     private static let logSlotsLimit = 1_000...100_000_000
     private static let logBytesLimit = (16 << 20)...(1 << 40)

@@ -64,7 +64,9 @@ public struct DecreeTransaction: Sendable {
         guard !commands.isEmpty || read.count > 1 else { return true }
         let transaction = Transaction(conditions: read.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }, commands: commands)
         let command: Command = commands.isEmpty ? .query(.transaction(transaction)) : .mutation(.transaction(transaction))
-        let bytesMax = GatewayLimits().commandBytesMax
+        var limits = GatewayLimits()
+        limits.fit(store.settings)
+        let bytesMax = limits.commandBytesMax
         guard command.byteCount <= bytesMax else {
             throw DecreeError(.refused, "a transaction of \(command.byteCount) bytes is over the limit of \(bytesMax): split it")
         }

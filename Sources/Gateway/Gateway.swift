@@ -61,7 +61,7 @@ package final class Gateway: LoopMember {
         limits = shared.limits
         options = shared.options.withLock { $0 }
         parser = CommandParser(settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
-        replyEstimate = ReplyEstimate(valueBytesMax: settings.valueBytesMax)
+        replyEstimate = ReplyEstimate(valueBytesMax: min(settings.valueBytesMax, 1 << 20))
         clock = CommandClock(
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)
         self.address = address
@@ -211,6 +211,7 @@ extension CommandParser {
     ) {
         self.init(
             keyBytesMax: settings.keyBytesMax, valueBytesMax: settings.valueBytesMax, commandBytesMax: limits.commandBytesMax,
+            restoredBytesMax: limits.largestCommandBytes,
             searchedMembersMax: limits.searchedMembersMax, wallClockMicroseconds: wallClockMicroseconds, random: random)
     }
 }

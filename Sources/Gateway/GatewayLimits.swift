@@ -1,14 +1,16 @@
 package import NIOCore
 package import RESP
+package import Sharding
 
 /// The gateway's limits. Each comment says what happens when the limit is reached.
 package struct GatewayLimits: Hashable, Sendable {
     /// Further clients get `-ERR max number of clients reached` and are closed.
     package var clientsMax = 10_000
     package var request: RequestScanner.Limits = RequestScanner.Limits()
-    /// The size of one command as it goes to a leader and into the log, in bytes. A larger one is refused. This is less than a message
-    /// between nodes may hold, since a new leader must fetch a write within an election timeout.
+    /// The size of one command as it goes to a leader and into the log, in bytes. A larger one is refused. `fit` raises it for long values.
     package var commandBytesMax = 8 << 20
+    /// The most that `commandBytesMax` can be, and the limit of `RESTORE`. It is less than a message between nodes may hold.
+    package var largestCommandBytes: Int = (64 << 20) + (512 << 10)
     /// The members that a geospatial search looks at on the table's thread, about a millisecond of work. A wider one runs as a procedure.
     package var searchedMembersMax: Int = 512
     /// Input that may wait behind a waiting command, in bytes. Beyond this, the gateway stops reading from the client.
@@ -52,4 +54,13 @@ package struct GatewayLimits: Hashable, Sendable {
     package var stopTime = TimeAmount.seconds(5)
 
     package init() {}
+
+    /// Makes room for two values (`SET … IFEQ`) in a command, as far as a message can carry them.
+    package mutating func fit(_ settings: ClusterSettings) {
+        commandBytesMax = max(commandBytesMax, min(2 * (settings.valueBytesMax + settings.keyBytesMax) + 1024, largestCommandBytes))
+        request.requestBytesMax = max(request.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
+    }
+
+    /// A subscriber has to be able to hold a message, and what waits before it.
+    var publishedBytesMax: Int { min(commandBytesMax, max(subscriberBytesMax / 4 * 3, 8 << 20)) }
 }

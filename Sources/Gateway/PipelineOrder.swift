@@ -178,14 +178,3 @@ final class PipelineOrder {
         for read in reads { handler.routed(read.sequence, to: shard) }
     }
 }
-
-extension ServiceReply {
-    /// A read changes nothing, also if its entry is in the log.
-    var ofLoggedRead: ServiceReply {
-        if case .failed(.indeterminate) = self {
-            .failed(.unavailable("no answer to this read came from its shard; try again"))
-        } else {
-            self
-        }
-    }
-}

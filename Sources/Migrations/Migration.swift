@@ -18,6 +18,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 6, name: "V0006_log_writes", release: "0.2.0", sql: PackageResources.V0006_log_writes_sql),
         Migration(number: 7, name: "V0007_databases", release: "0.2.0", sql: PackageResources.V0007_databases_sql),
         Migration(number: 8, name: "V0008_operation_names", release: "0.3.0", sql: PackageResources.V0008_operation_names_sql),
+        Migration(number: 9, name: "V0009_step", release: "0.3.0", sql: PackageResources.V0009_step_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),
@@ -33,5 +34,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 11, name: "V0011_key_range", release: "0.3.0", sql: PackageResources.V0011_key_range_sql),
         Migration(number: 12, name: "V0012_field_expiry_views", release: "0.3.0", sql: PackageResources.V0012_field_expiry_views_sql),
         Migration(number: 13, name: "V0013_absent_keys", release: "0.3.0", sql: PackageResources.V0013_absent_keys_sql),
+        Migration(
+            number: 14, name: "V0014_long_commands_and_values", release: "0.3.0", sql: PackageResources.V0014_long_commands_and_values_sql),
     ]
 }

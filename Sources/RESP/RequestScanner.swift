@@ -25,7 +25,7 @@ package struct RequestScanner {
 
     /// A request beyond one of these is a protocol error.
     package struct Limits: Hashable, Sendable {
-        package var requestBytesMax: Int = 64 << 20
+        package var requestBytesMax: Int = 65 << 20
         package var argumentsMax: Int = 1 << 20
         package var inlineBytesMax: Int = 64 << 10
 

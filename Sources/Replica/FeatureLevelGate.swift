@@ -11,6 +11,9 @@ final class FeatureLevelGate {
     /// How long a leader may take to raise the level.
     private static let raisingTime = TimeSpan.milliseconds(1000)
 
+    /// Release 0.2.0 takes commands of 8 MiB, by an estimate that leaves out some fields.
+    private static let earlierCommandBytesMax: Int = 9 << 20
+
     private let timing: any TimingPort
     private let waitingMax: Int
     private let timeMax: TimeSpan
@@ -39,6 +42,7 @@ final class FeatureLevelGate {
         let keys = command.keys.all
         if keys.contains(where: Database.isEscaped) { return 3 }
         if case .mutation(let mutation) = command, mutation.hasLongFirstKey { return 3 }
+        if command.byteCount > Self.earlierCommandBytesMax { return 3 }
         return max(keys.contains { Database(of: $0) != .first } ? 2 : 1, command.neededLevel)
     }
 

@@ -34,6 +34,8 @@ final class KeyExpiry {
     private var clock: GroupClock = GroupClock()
     private var term: Term = Term()
     private var lastRequestAt: Instant = .zero
+    /// As of the last `tick`.
+    private var level: FeatureLevel = .replicatedSettings
 
     init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort) {
         self.node = node
@@ -85,7 +87,8 @@ final class KeyExpiry {
     }
 
     /// Corrects the leader's time and asks the table for expired keys, as far as either is due.
-    func tick(under ballot: Ballot, electorate: () -> Electorate?) {
+    func tick(under ballot: Ballot, at level: FeatureLevel, electorate: () -> Electorate?) {
+        self.level = level
         let isNew = term.ballot != ballot
         if isNew { term = Term(ballot: ballot) }
         let now = timing.now
@@ -147,7 +150,7 @@ final class KeyExpiry {
         if !keys.isEmpty { time = max(time, term.searchedAt) }
         term.loggedTime = max(term.loggedTime, time)
         if keys.isEmpty, proposals.updateTimeOfLast(to: time) { return }
-        for command in limits.removals(of: keys, at: time) { proposals.addOwn(command, of: node) }
+        for command in limits.removals(of: keys, at: time, level: level) { proposals.addOwn(command, of: node) }
         timing.requestIteration()
     }
 }

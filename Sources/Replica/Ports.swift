@@ -40,6 +40,8 @@ package protocol TablePort: AnyObject {
     func read(_ queries: [Query], at time: ReadTime)
     /// Drops the oldest reads that have not begun, until at most `count` are left. Answered by `readsDropped`, if there were any.
     func dropReads(keeping count: Int)
+    /// Long reads up to this number need no answer any more. Each still gets its `longAnswer`.
+    func dropLongReads(through number: UInt64)
     /// Answers a short read on the caller's thread, as of everything that was handed over. Nil if the table is busy, if the read needs the file or
     /// more than some microseconds, or if the answer would be `expiryPending`. Nothing has happened then.
     func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome?
@@ -69,6 +71,7 @@ extension TablePort {
 
     package func reportChanges(_ isWanted: Bool) {}
     package func dropReads(keeping count: Int) {}
+    package func dropLongReads(through number: UInt64) {}
 
     /// Reads as of the log's time.
     package func read(_ queries: [Query]) { read(queries, at: ReadTime()) }
@@ -81,8 +84,11 @@ package struct ReadTime: Hashable, Sendable {
     /// If set, no answer may depend on a key that has expired after the log's time, since another leader might still find the key.
     /// Such an answer is `Outcome.failed(.expiryPending)`.
     package let followsLog: Bool
+    /// The answer may lack deferred commands that have not begun.
+    package let passesWaiting: Bool
 
-    package init(time: UInt64 = 0, followsLog: Bool = false) {
+    package init(time: UInt64 = 0, followsLog: Bool = false, passesWaiting: Bool = false) {
+        self.passesWaiting = passesWaiting
         self.time = time
         self.followsLog = followsLog
     }
@@ -160,18 +166,37 @@ package struct SnapshotOffer: Hashable, Sendable {
 
 /// The outcome of an applied command. Entries that are not commands have none.
 package struct AppliedCommand: Hashable, Sendable {
+    package enum Kind: Sendable {
+        case entry
+        /// The entry was a `Mutation.step`.
+        case step
+        /// A deferred command has finished, after its entry.
+        case late
+        /// A deferred command has changed keys.
+        case changes
+    }
+
+    package static let step: AppliedCommand = AppliedCommand(session: .none, sequence: 0, outcome: .done, kind: .step)
+
+    package let kind: Kind
     package let session: SessionID
     package let sequence: UInt64
     package let outcome: Outcome
     /// Nil if nothing has changed, or `reportChanges` is off.
     package let changes: KeyChanges?
 
-    package init(session: SessionID, sequence: UInt64, outcome: Outcome, changes: KeyChanges? = nil) {
+    package init(session: SessionID, sequence: UInt64, outcome: Outcome, changes: KeyChanges? = nil, kind: Kind = .entry) {
+        self.kind = kind
         self.session = session
         self.sequence = sequence
         self.outcome = outcome
         self.changes = changes
     }
+
+    package init(_ id: CommandID, late outcome: Outcome) {
+        self.init(session: id.session, sequence: id.sequence, outcome: outcome, kind: .late)
+    }
+    package init(_ changes: KeyChanges) { self.init(session: .none, sequence: 0, outcome: .done, changes: changes, kind: .changes) }
 }
 
 /// The hash of a table at one slot. Replicas that differ there have diverged, or a disk has corrupted something.
@@ -197,10 +222,16 @@ package enum StorageEvent: Sendable {
     /// Nil if the slot has not been applied yet, or was applied too long ago.
     case rowsHashed(TableHash?)
     case answers([Outcome])
-    /// Comes before `answers`: the queries whose answer is `expiryPending`, in their order.
+    /// Comes before `answers`: the queries whose answer is `expiryPending` or `locked`, in their order.
     case pendingQueries([Query])
     /// Takes the place of the answers to this many reads.
     case readsDropped(Int)
+    /// For each answer `takesLong`, in their order. The numbers ascend by one. Without an outcome the read has been dropped.
+    case longAnswer(number: UInt64, Query, Outcome?)
+    /// The outcome of long reads that stand in the log.
+    case answeredLate(AppliedCommand)
+    /// Whether the table has deferred commands, and room for their next step. It comes at each change.
+    case wantsStep(Bool)
     case expiry(TableExpiry)
     case jobDone
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.

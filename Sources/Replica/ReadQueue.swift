@@ -14,6 +14,8 @@ struct ReadQueue {
         let arrivedAt: Instant
         /// The ballot under which this replica led when the read arrived; nil for a local read.
         let ballot: Ballot?
+        /// A local read waits here for deferred commands. The leader's client sends its read through the log, and a script runs again.
+        var waitsForLocks: Bool = false
     }
 
     /// What becomes of the read that is first in its stage.
@@ -38,8 +40,11 @@ struct ReadQueue {
     /// Queries that the table can't answer until the log has reached the group's time.
     private var pendingQueries: Deque<Query> = []
     private var postponed: [(query: Query, read: Read)] = []
+    /// Another thread answers these, in this order.
+    private var long: Deque<Read> = []
+    private var locked: [(query: Query, read: Read)] = []
 
-    var count: Int { waiting.count + reading.count + confirming.count + postponed.count }
+    var count: Int { waiting.count + reading.count + confirming.count + postponed.count + long.count + locked.count }
     var localCount: Int { reading.count { $0.ballot == nil } }
     var hasWaiting: Bool { !waiting.isEmpty }
 
@@ -99,11 +104,34 @@ struct ReadQueue {
         if overdueCount > 0 { table.dropReads(keeping: handedCount - overdueCount) }
     }
 
+    // MARK: Long reads
+
+    mutating func beginLong(_ read: Read) {
+        long.append(read)
+        if case .client(let id) = read.reader { readingIDs.insert(id) }
+    }
+
+    /// The read that the next `longAnswer` belongs to.
+    mutating func takeLong() -> Read {
+        let read = long.removeFirst()
+        if case .client(let id) = read.reader { readingIDs.remove(id) }
+        return read
+    }
+
+    func longCount(arrivedBefore moment: Instant) -> Int { long.prefix { $0.arrivedAt < moment }.count }
+
+    // MARK: Waiting for deferred commands
+
+    var hasLocked: Bool { !locked.isEmpty }
+
+    mutating func lock(_ query: Query, _ read: Read) { locked.append((query, read)) }
+    mutating func takeLocked() -> [(query: Query, read: Read)] { exchange(&locked, with: []) }
+
     // MARK: Waiting for the log's time
 
     mutating func expectPostponed(_ queries: [Query]) { pendingQueries += queries }
 
-    /// The query of the read whose outcome is `expiryPending`.
+    /// The query of the read whose outcome is `expiryPending` or `locked`.
     mutating func takePendingQuery() -> Query { pendingQueries.removeFirst() }
 
     var hasPostponed: Bool { !postponed.isEmpty }

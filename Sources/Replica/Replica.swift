@@ -19,7 +19,7 @@ final class Replica {
     private let stalenessMax: TimeSpan
     /// A read that begins later would end after its client's timeout.
     private let readWaitMax: TimeSpan
-    private let limits: ShardLimits
+    let limits: ShardLimits
     private let table: any TablePort
     private let network: any NetworkPort
     let timing: any TimingPort
@@ -31,6 +31,7 @@ final class Replica {
     let proposals: ProposalQueue
     var sessions: SessionOrder = SessionOrder()
     private var pacing: ProposalPacing = ProposalPacing()
+    private var steps: StepPacing = StepPacing()
     let log: ReplicaLog
     private var feed: TableFeed
     private(set) var reads: ReadQueue = ReadQueue()
@@ -124,7 +125,7 @@ final class Replica {
         var command = command
         if call == nil {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
-            addAnswerLimit(to: &command, for: origin)
+            addLimits(to: &command, for: origin)
         }
         sessions.proposed(sequence, of: lookup, isLogged: call == nil)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
@@ -145,11 +146,12 @@ final class Replica {
         onAnswer(.refused(call.origin, call.id.session, call.id.sequence, refusal))
     }
 
-    /// Writes the size limit of the answer into the command. A node with a table gets the answer from there, so no message has to carry it.
-    private func addAnswerLimit(to command: inout [UInt8], for origin: NodeID) {
-        guard status.level >= .third, SessionCommand.needsAnswerLimit(command) else { return }
+    /// Writes the limits of its answer and its work into the command. A node with a table gets the answer from there, so no message has to carry it.
+    private func addLimits(to command: inout [UInt8], for origin: NodeID) {
+        guard status.level >= .third, SessionCommand.needsLimits(command) else { return }
         let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        SessionCommand.add(answerBytesMax: UInt32(clamping: hasTable ? Outcome.bytesMax : limits.remoteAnswerBytesMax), to: &command)
+        let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : limits.remoteOutcomeBytesMax
+        SessionCommand.add(answerBytesMax: UInt32(clamping: bytesMax), workMax: limits.entryWorkMax, to: &command)
     }
 
     /// Proposes a command of the leader itself.
@@ -222,7 +224,7 @@ final class Replica {
     /// Reads this replica's table with bounded staleness. Keys expire by the group's time or, with `atLogTime`, by the log's.
     func readLocally(_ query: Query, atLogTime: Bool = false, completion: @escaping (ServiceReply) -> Void) {
         guard reads.count < limits.readsMax else { return refuseAsBusy(.local(completion)) }
-        let read = ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil)
+        let read = ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil, waitsForLocks: !atLogTime)
         if atLogTime { startAlone(query, read, at: ReadTime()) } else { start(query, read) }
     }
 
@@ -274,7 +276,7 @@ final class Replica {
     /// read's arrival.
     private func finish(_ read: ReadQueue.Read, _ outcome: Outcome) {
         guard let ballot = read.ballot else {
-            if let staleness = readStatus.staleness(at: timing.now), staleness <= stalenessMax {
+            if isFresh {
                 deliver(outcome, to: read.reader)
             } else if case .local(let completion) = read.reader {
                 completion(.failed(staleFailure))
@@ -302,8 +304,7 @@ final class Replica {
     }
 
     /// The read depends on a key that has expired after the log's time. A local read does not wait for the log.
-    private func postpone(_ read: ReadQueue.Read) {
-        let query = reads.takePendingQuery()
+    private func postpone(_ query: Query, _ read: ReadQueue.Read) {
         guard read.ballot != nil else { return startAlone(query, read, at: ReadTime(time: expiry.time ?? 0)) }
         reads.postpone(query, read)
         if status.leads != nil { expiry.logTimeForRead() }
@@ -311,6 +312,43 @@ final class Replica {
 
     private func retryPostponed() {
         for (query, read) in reads.takePostponed() { act(on: status.leads == read.ballot ? .start(query, read) : .refuse(read.reader)) }
+    }
+
+    /// A step may have freed their keys. They need not be fresher than the table, so they pass commands that have not begun.
+    private func retryLocked() {
+        for (query, read) in reads.takeLocked() { startAlone(query, read, at: ReadTime(time: expiry.time ?? 0, passesWaiting: true)) }
+    }
+
+    private func answered(_ read: ReadQueue.Read, _ outcome: Outcome) {
+        switch outcome {
+        case .failed(.expiryPending): postpone(reads.takePendingQuery(), read)
+        case .failed(.takesLong): reads.beginLong(read)
+        case .failed(.locked):
+            let query = reads.takePendingQuery()
+            if read.waitsForLocks, isFresh { reads.lock(query, read) } else { finish(read, outcome) }
+        default: finish(read, outcome)
+        }
+    }
+
+    private var isFresh: Bool { readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
+
+    /// Runs `body` with the lease up to date, and then asks for what the reads that it has answered still need.
+    private func finishReads(_ body: () -> Void) {
+        updateLease()
+        watchClocks()
+        body()
+        if reads.takeConfirmationWanted() { step(.confirmationWanted) }
+        reads.drop(arrivedBefore: timing.now - readWaitMax, at: table)
+    }
+
+    private func answeredLong(_ number: UInt64, _ query: Query, _ outcome: Outcome?) {
+        let read = reads.takeLong()
+        switch outcome {
+        case nil: refuseAsBusy(read.reader)
+        case .failed(.expiryPending)?: postpone(query, read)
+        case let outcome?: finish(read, outcome)
+        }
+        table.dropLongReads(through: number + UInt64(reads.longCount(arrivedBefore: timing.now - readWaitMax)))
     }
 
     // MARK: Storage completions
@@ -334,19 +372,18 @@ final class Replica {
             requests.append(.keysChanged(nil))
             feed.advance(to: snapshot.appliedUpTo)
             step(.snapshotInstalled(snapshot))
+            retryLocked()
         case .pendingQueries(let queries): reads.expectPostponed(queries)
         case .readsDropped(let count): for _ in 0..<count { refuseAsBusy(reads.takeRead().reader) }
         case .expiry(let report):
             expiry.received(report, isLeader: status.leads != nil)
             timing.requestIteration()
-        case .answers(let outcomes):
-            updateLease()
-            watchClocks()
-            for outcome in outcomes {
-                if case .failed(.expiryPending) = outcome { postpone(reads.takeRead()) } else { finish(reads.takeRead(), outcome) }
-            }
-            if reads.takeConfirmationWanted() { step(.confirmationWanted) }
-            reads.drop(arrivedBefore: timing.now - readWaitMax, at: table)
+        case .answers(let outcomes): finishReads { for outcome in outcomes { answered(reads.takeRead(), outcome) } }
+        case .longAnswer(let number, let query, let outcome): finishReads { answeredLong(number, query, outcome) }
+        case .answeredLate(let command): onAnswer(.applied(command, isLeader: status.leads != nil))
+        case .wantsStep(let isWanted):
+            steps.isWanted = isWanted
+            timing.requestIteration()
         case .hashed, .rowsHashed, .tableDurable, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused, .jobDone: break
         }
     }
@@ -356,12 +393,19 @@ final class Replica {
         let isLeader = status.leads != nil
         for command in commands {
             if let changes = command.changes { requests.append(.keysChanged(changes)) }
-            if command.session == .none {
+            switch command.kind {
+            case .step:
+                steps.stepApplied()
+                retryLocked()
+                timing.requestIteration()
+            case .changes: break
+            case .late: onAnswer(.applied(command, isLeader: isLeader))
+            case .entry where command.session == .none:
                 // A leader's own entry has advanced the log's time.
                 if command.outcome != .done { expiry.removalApplied() }
                 retryPostponed()
                 timing.requestIteration()
-            } else {
+            case .entry:
                 sessions.applied(command)
                 onAnswer(.applied(command, isLeader: isLeader))
             }
@@ -374,13 +418,20 @@ final class Replica {
     /// requests may set deadlines too.
     func needsIteration(since earlier: GroupStatus) -> Bool {
         status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || log.hasBatch || proposals.hasWork || reads.hasWaiting
-            || reads.hasGathered
+            || reads.hasGathered || reads.hasLocked
     }
 
     func endIteration() {
         if reads.hasPostponed, status.leads == nil { retryPostponed() }
+        if reads.hasLocked {
+            updateLease()
+            if !isFresh { retryLocked() }
+        }
+        while let ballot = status.leads, steps.isWanted, steps.takeStep(under: ballot, isQuorumNear: isQuorumNear) {
+            proposeOwn(.step(workMax: limits.stepWorkMax))
+        }
         if let ballot = status.leads, status.level >= .replicatedSettings {
-            expiry.tick(under: ballot) { group.configuration.map { Electorate($0.members) } }
+            expiry.tick(under: ballot, at: status.level) { group.configuration.map { Electorate($0.members) } }
         }
         if !log.isCommitting { proposeGathered() }
         if timing.now >= status.deadline {

@@ -9,6 +9,15 @@ package enum ServiceReply: Hashable, Sendable {
 
     var outcome: Outcome? { if case .outcome(let outcome) = self { outcome } else { nil } }
 
+    /// A read changes nothing, also if its entry is in the log.
+    package var ofLoggedRead: ServiceReply {
+        if case .failed(.indeterminate) = self {
+            .failed(.unavailable("no answer to this read came from its shard; try again"))
+        } else {
+            self
+        }
+    }
+
     /// The answer to `Query.transfers`; nil if there is none. No keys have moved in a group that can't answer that query yet.
     package var transfers: KeyTransfers? {
         switch self {

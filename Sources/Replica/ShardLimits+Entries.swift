@@ -10,16 +10,20 @@ extension ShardLimits {
     /// The leader's check, which also covers the effects of scripts and the proposals of older nodes. False if a replica could not receive
     /// or read the entry.
     func admits(proposal: [UInt8], at level: FeatureLevel) -> Bool {
-        admits(encodedByteCount: proposal.count) && (level >= .third || !SessionCommand.hasLongKey(proposal))
+        admits(encodedByteCount: proposal.count)
+            && (level >= .third || proposal.count <= Self.earlierEncodedBytesMax && !SessionCommand.hasLongKey(proposal))
     }
 
     /// The commands that remove these expired keys. Without keys there is one, which only logs the time.
-    func removals(of keys: [[UInt8]], at time: UInt64) -> [[UInt8]] {
+    func removals(of keys: [[UInt8]], at time: UInt64, level: FeatureLevel) -> [[UInt8]] {
         // A long first key needs feature level 3. The empty key can precede it, since only what has expired is removed.
         let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
         let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys)
-        let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time).bytes
-        guard keys.count > 1, !admits(encodedByteCount: command.count) else { return [command] }
-        return removals(of: Array(keys[..<(keys.count / 2)]), at: time) + removals(of: Array(keys[(keys.count / 2)...]), at: time)
+        let command = SessionCommand(
+            session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time, workMax: level >= .third ? stepWorkMax : nil
+        ).bytes
+        guard keys.count > 1, !admits(proposal: command, at: level) else { return [command] }
+        return removals(of: Array(keys[..<(keys.count / 2)]), at: time, level: level)
+            + removals(of: Array(keys[(keys.count / 2)...]), at: time, level: level)
     }
 }

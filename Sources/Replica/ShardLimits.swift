@@ -1,16 +1,22 @@
+import Commands
 package import Paxos
+import ShardState
 
 /// The limits of one shard's queues on one node. Beyond them the client is told that nothing happened, and to try again.
 package struct ShardLimits: Hashable, Sendable {
     /// Proposals that wait for the leader's next batch. The leader's limits leave room for what the gateways of eight nodes admit.
     package var proposalsMax = 32768
-    package var proposalBytesMax = 64 << 20
-    /// The largest command in its byte form. With the fields around it, it fits into a message that every release takes.
-    package var encodedBytesMax: Int = (16 << 20) - 1024
+    package var proposalBytesMax = 192 << 20
+    /// The largest command in its byte form. With the fields around it, it fits into a message from release 0.3.0 on.
+    package var encodedBytesMax: Int = (65 << 20) - (64 << 10)
+    /// The same for every release, and so below feature level 3.
+    package static let earlierEncodedBytesMax: Int = (16 << 20) - 1024
     /// Reads that wait for the table or for a proof of leadership.
     package var readsMax = 32768
     /// The largest answer that one node sends another, in bytes. It is smaller than a message between nodes may be.
-    package var remoteAnswerBytesMax = 15 << 20
+    package var remoteAnswerBytesMax = Outcome.bytesMax + Outcome.excessBytes
+    /// The same for a write of a node without a table, which may run an earlier release.
+    package var remoteOutcomeBytesMax: Int = ServiceMessage.earlierAnswerBytesMax
     /// Commands of this node's clients that wait for an answer. This is below the number that a session may hold.
     package var writesMax = 8000
     package var queriesMax = 16384
@@ -18,6 +24,8 @@ package struct ShardLimits: Hashable, Sendable {
     package var proceduresMax = 4096
     /// What a procedure may do on the table's thread. A step is about one instruction of Lua, so these take about 10 ms.
     package var procedureStepsMax: Int = 1_000_000
+    /// The `Work` of one step of a long command, about 12 ms. The command's own entry may do twice as much, so that fewer need steps.
+    package var stepWorkMax: UInt16 = 12_000
     /// Elements of a collection that are read at once while keys move to another shard.
     package var movedElementsMax = 4096
     /// The bytes of rows that one entry moves, unless clients wait for it (`StepSize`).
@@ -33,4 +41,6 @@ package struct ShardLimits: Hashable, Sendable {
     package static let longPollTime: TimeSpan = .milliseconds(4000)
 
     package init() {}
+
+    var entryWorkMax: UInt16 { UInt16(clamping: 2 * Int(stepWorkMax)) }
 }

@@ -195,7 +195,8 @@ package final class ShardServer: CommandExecutor {
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
             replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots, of: replica.group, at: timing.now)
-        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .readsDropped, .expiry, .roomChanged,
+        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
+            .expiry, .roomChanged,
             .snapshotInstalled:
             break
         }
@@ -327,10 +328,12 @@ package final class ShardServer: CommandExecutor {
             procedures?.applied(command)
             // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
             let origin = NodeID(rawValue: command.session.node)
-            guard isLeader || origin == settings.node else { return }
+            guard command.session != .none, isLeader || origin == settings.node else { return }
             loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
         case .unlogged(let call, let reply):
             loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .unlogged(reply)), to: call.origin)
+        case .waitsForKeys(let call):
+            loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .failed(.locked)), to: call.origin)
         case .refused(let origin, let session, let sequence, let refusal):
             loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
         case .read(let id, let outcome) where id.node == settings.node:

@@ -93,7 +93,8 @@ package struct AwaitedCompletions: Hashable, Sendable {
         switch event {
         case .ledgerCommitted: commits
         case .applied: applied
-        case .ledgerEntries, .hashed, .rowsHashed, .answers, .pendingQueries, .readsDropped, .expiry, .tableDurable, .roomChanged,
+        case .ledgerEntries, .hashed, .rowsHashed, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
+            .expiry, .tableDurable, .roomChanged,
             .snapshotOffered,
             .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone:
             true

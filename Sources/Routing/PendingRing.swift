@@ -6,6 +6,9 @@ struct PendingRing<Element> {
     private(set) var base: UInt64
     private var elements: Deque<Element?> = []
 
+    /// How many still wait. `count` includes the answered ones behind the first of them.
+    private(set) var openCount: Int = 0
+
     init(base: UInt64 = 1) { self.base = base }
 
     var next: UInt64 { base + UInt64(elements.count) }
@@ -15,6 +18,7 @@ struct PendingRing<Element> {
     mutating func append(_ element: Element) -> UInt64 {
         let number = next
         elements.append(element)
+        openCount += 1
         return number
     }
 
@@ -23,6 +27,7 @@ struct PendingRing<Element> {
     mutating func remove(_ number: UInt64) -> Element? {
         guard let element = self[number] else { return nil }
         elements[Int(number - base)] = nil
+        openCount -= 1
         while let first = elements.first, first == nil {
             elements.removeFirst()
             base += 1

@@ -46,7 +46,14 @@ final class ShardClient {
     private var takenBelow: UInt64 = 0
     /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
+    private var deferred: DeferredWrites
+    /// The leader keeps a procedure waiting for deferred commands, and with it the later writes. None times out before this.
+    private var waitsUntil: Instant = .zero
     private var queries: PendingRing<PendingQuery>
+    /// The last write that stands for a locked query. Later queries must not come before it.
+    private var lastLoggedQuery: UInt64 = 0
+    /// Locked queries that are sent again in a moment.
+    private var lockedQueries: (all: [PendingQuery], until: Instant) = ([], .distantFuture)
     /// The node that gets the messages; nil while no leader is known.
     private var leader: NodeID?
     /// The leader that this node's own replica last named.
@@ -106,6 +113,7 @@ final class ShardClient {
         let pollTime = isLongPolling ? ShardLimits.longPollTime : .zero
         resendDelay = pollTime + .milliseconds(1000)
         requestTimeout = pollTime + settings.cluster.requestTimeout
+        deferred = DeferredWrites(timeout: requestTimeout)
         node = settings.node
         peers = settings.peers
         shardName = settings.shard.name
@@ -117,15 +125,15 @@ final class ShardClient {
         queries = PendingRing(base: timing.random() >> 16 + 1)
     }
 
-    var writeCount: Int { writes.count }
-    var queryCount: Int { queries.count }
+    var writeCount: Int { writes.count + deferred.count }
+    var queryCount: Int { queries.openCount + lockedQueries.all.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
 
     // MARK: Commands
 
     func write(_ mutation: Mutation, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard writes.count < limits.writesMax else { return completion(.failed(full)) }
+        guard writeCount < limits.writesMax else { return completion(.failed(full)) }
         openSessionIfNeeded()
         _ = writes.append(Write(mutation: mutation, deadline: timing.now + requestTimeout, completion: completion))
         sendRun()
@@ -133,7 +141,7 @@ final class ShardClient {
 
     func query(_ query: Query, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
-        guard queries.count < limits.queriesMax else { return completion(.failed(full)) }
+        guard queryCount < limits.queriesMax else { return completion(.failed(full)) }
         let token = queries.append(PendingQuery(query: query, deadline: timing.now + requestTimeout, completion: completion))
         sendQuery(token)
     }
@@ -214,7 +222,7 @@ final class ShardClient {
     }
 
     private func sendQuery(_ token: UInt64) {
-        guard let leader, retryAt == nil, let query = queries[token], !query.isSent else { return }
+        guard let leader, retryAt == nil, lastLoggedQuery == 0, let query = queries[token], !query.isSent else { return }
         query.isSent = true
         query.sentAt = timing.now
         send(.query(token: token, query.query), leader)
@@ -226,9 +234,13 @@ final class ShardClient {
         if isNotMember, sender != node, message.comesFromLeader { lastLeader = (sender, timing.now + Self.leaderMemory) }
         switch message {
         case .outcome(let session, let sequence, let outcome):
+            if deferred.count > 0 { finishDeferred(CommandID(session: session, sequence: sequence), outcome) }
             if session == self.session { finish(sequence, outcome) }
+            releaseQueries()
+        case .answer(let token, .failed(.locked)): queryIsLocked(token)
         case .refused(let session, let sequence, let refusal):
             if session == self.session { refused(sequence, refusal, by: sender) }
+            releaseQueries()
         case .answer(let token, let outcome):
             queries.remove(token)?.completion(.outcome(outcome))
         case .queryRefused(let token, let refusal):
@@ -254,6 +266,13 @@ final class ShardClient {
             // The attempt stays open: the leader and this node's own table may both report it, and it must not be subtracted twice.
             takenBelow = 0
             retryLater()
+        case .failed(.deferred):
+            _ = writes.remove(sequence)
+            if let session, let completion = write.completion {
+                deferred.add(CommandID(session: session, sequence: sequence), at: timing.now, completion: completion)
+            }
+            growWindow()
+        case .failed(.locked) where write.procedure != nil: waitsUntil = timing.now + requestTimeout
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(indeterminate))
         case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)
@@ -277,6 +296,45 @@ final class ShardClient {
             growWindow()
             write.completion?(.outcome(outcome))
         }
+    }
+
+    private func finishDeferred(_ id: CommandID, _ outcome: Outcome) {
+        deferred.received(outcome, of: id, at: timing.now)?(.outcome(outcome))
+    }
+
+    /// Their outcomes may have been lost.
+    private func askForDeferred() {
+        let (open, overdue) = deferred.review(at: timing.now)
+        for completion in overdue { completion(.failed(indeterminate)) }
+        guard !open.isEmpty else { return }
+        query(.deferredOutcomes(open)) { [weak self] reply in
+            guard case .outcome(.values(let outcomes)) = reply else { return }
+            for case (let id, let bytes?) in zip(open, outcomes) {
+                if let outcome = try? Outcome(bytes: bytes) { self?.finishDeferred(id, outcome) }
+            }
+        }
+    }
+
+    /// The later queries follow it into the log, since one of them may belong to the same pipeline.
+    private func queryIsLocked(_ token: UInt64) {
+        guard let first = queries[token] else { return }
+        guard first.query.inLog != nil else {
+            _ = queries.remove(token)
+            lockedQueries = (lockedQueries.all + [first], min(lockedQueries.until, timing.now + Self.retryDelay))
+            return
+        }
+        let logged = queries.numbers.filter { $0 >= token && queries[$0]?.query.inLog != nil }.compactMap { queries.remove($0) }
+        for pending in logged {
+            guard let transaction = pending.query.inLog else { continue }
+            write(.transaction(transaction)) { pending.completion(pending.query.reply(ofLogged: $0)) }
+            lastLoggedQuery = writes.next - 1
+        }
+    }
+
+    private func releaseQueries() {
+        guard lastLoggedQuery > 0, writes.base > lastLoggedQuery else { return }
+        lastLoggedQuery = 0
+        for token in queries.numbers { sendQuery(token) }
     }
 
     /// The leader has answered a procedure as a read. Another attempt may write, so then only the log's answer counts. An earlier command of
@@ -358,6 +416,10 @@ final class ShardClient {
             for write in retries { _ = writes.append(write) }
             sendRun()
         }
+        if lastLoggedQuery > 0 {
+            lastLoggedQuery = writes.next - 1
+            for token in queries.numbers { sendQuery(token) }
+        }
         for completion in failed { completion(.failed(indeterminate)) }
     }
 
@@ -392,7 +454,7 @@ final class ShardClient {
 
     /// The next moment at which `tick` has something to do.
     var deadline: Instant {
-        var deadline = min(retryAt ?? .distantFuture, firstExpiry)
+        var deadline = min(retryAt ?? .distantFuture, firstExpiry, deferred.deadline, lockedQueries.until)
         // Includes only what `tick` acts on: a deadline that stays in the past would wake the event loop endlessly.
         if retryAt == nil { deadline = min(deadline, overdueAt) }
         if isOpen, writes.isEmpty { deadline = min(deadline, lastSentAt + keepAliveInterval) }
@@ -409,7 +471,9 @@ final class ShardClient {
 
     /// Deadlines ascend with the numbers, except for the session's own commands, which have none.
     private var firstExpiry: Instant {
-        min(firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture, queries[queries.base]?.deadline ?? .distantFuture)
+        min(
+            max(firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture, waitsUntil),
+            queries[queries.base]?.deadline ?? .distantFuture)
     }
 
     private var firstWaiting: UInt64? {
@@ -424,6 +488,11 @@ final class ShardClient {
     func tick() {
         let now = timing.now
         expire(now)
+        releaseQueries()
+        if now >= deferred.deadline { askForDeferred() }
+        if now >= lockedQueries.until {
+            for pending in exchange(&lockedQueries, with: ([], .distantFuture)).all { query(pending.query, completion: pending.completion) }
+        }
         if let retryAt, now >= retryAt {
             if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }
             let before = leader
@@ -455,7 +524,7 @@ final class ShardClient {
 
     private func expire(_ now: Instant) {
         let waited = "\(Int(requestTimeout.milliseconds)) ms"
-        while let number = firstWaiting, let write = writes[number], write.deadline <= now {
+        while let number = firstWaiting, let write = writes[number], max(write.deadline, waitsUntil) <= now {
             _ = writes.remove(number)
             let failure: ServiceFailure =
                 write.openAttempts > 0

@@ -149,6 +149,11 @@ extension MemoryRows {
 
     package var nextCollection: UInt64 { largestID + 1 }
 
+    package mutating func reserveCollection() -> UInt64 {
+        largestID += 1
+        return largestID
+    }
+
     package mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) {
         put(key, .collection(collection), expiry, slot)
     }

@@ -58,6 +58,8 @@ package protocol Rows: ReadableRows {
     mutating func release(_ key: [UInt8]) throws
     /// Removes the elements of a collection whose row has been released.
     mutating func removeElements(of collection: Collection)
+    /// Takes the number for a collection that gets its key only later.
+    mutating func reserveCollection() -> UInt64
 }
 
 extension Rows {

@@ -3,6 +3,7 @@
 /// It is not generic: other modules call it for each row, and would call a generic one unspecialized.
 package struct StagedRows: Rows {
     private let base: any ReadableRows
+    private let limit: WorkLimit?
     package private(set) var changes: StagedChanges = StagedChanges()
     private var madeCount: UInt64 = 0
     /// How many more keys there are after the changes. Without those that were there before `removeAll`.
@@ -11,8 +12,8 @@ package struct StagedRows: Rows {
     private var addedOthers = OtherDatabases()
 
     /// `time` is the one that commands see. It may be earlier than that of `base`, if nothing that they read has expired in between.
-    package init(over base: any ReadableRows, at time: UInt64? = nil) {
-        self.base = base
+    package init(over base: any ReadableRows, at time: UInt64? = nil, limit: WorkLimit? = nil) {
+        (self.base, self.limit) = (base, limit)
         self.time = time ?? base.time
     }
 
@@ -28,7 +29,11 @@ package struct StagedRows: Rows {
     package mutating func forgetTime() {}
 
     package func value(of key: [UInt8]) throws -> [UInt8]? {
-        guard let index = changes.index(of: key) else { return isCleared ? nil : try base.value(of: key) }
+        guard let index = changes.index(of: key) else {
+            let value = isCleared ? nil : try base.value(of: key)
+            try limit?.spend(Work.lookUp + Work.ofBytes(value?.count ?? 0))
+            return value
+        }
         switch changes.rows[index].row?.content {
         case nil: return nil
         case .string(let value): return value
@@ -42,11 +47,13 @@ package struct StagedRows: Rows {
     }
 
     package func state(of key: [UInt8]) throws -> KeyState? {
+        try limit?.spend(Work.lookUp)
         if let index = changes.index(of: key) { return changes.rows[index].row?.state }
         return isCleared ? nil : try base.state(of: key)
     }
 
     package mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws {
+        try limit?.spend(Work.write + Work.ofBytes(value.count))
         let existing = try state(of: key)
         if existing?.kind != nil { _ = try remove(key) }
         put(key, .string(value), over: existing?.kind == nil ? existing : nil, expiry, slot)
@@ -73,7 +80,7 @@ package struct StagedRows: Rows {
     }
 
     package mutating func removeAll() {
-        self = StagedRows(over: base, at: time)
+        self = StagedRows(over: base, at: time, limit: limit)
         changes.isCleared = true
     }
 
@@ -93,7 +100,9 @@ package struct StagedRows: Rows {
 
     /// Rows that are only staged have no id yet, and are left out.
     package func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] {
-        isCleared ? [] : try base.keys(after: id, limit: limit)
+        let page = isCleared ? [] : try base.keys(after: id, limit: limit)
+        try self.limit?.spend(page.count)
+        return page
     }
 
     package func isChanged(_ key: [UInt8]) -> Bool { changes.index(of: key) != nil }
@@ -107,6 +116,8 @@ package struct StagedRows: Rows {
 extension StagedRows {
     package var nextCollection: UInt64 { StagedChanges.firstMade + madeCount }
 
+    package mutating func reserveCollection() -> UInt64 { StagedChanges.firstMade + exchange(&madeCount, with: madeCount + 1) }
+
     package func collection(of key: [UInt8]) throws -> Collection? {
         guard let index = changes.index(of: key) else { return isCleared ? nil : try base.collection(of: key) }
         switch changes.rows[index].row?.content {
@@ -118,13 +129,17 @@ extension StagedRows {
 
     package func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? {
         if let change = changes.elements[collection]?[subkey] { return change }
-        return collection >= StagedChanges.firstMade ? nil : try base.element(at: subkey, of: collection)
+        let value = collection >= StagedChanges.firstMade ? nil : try base.element(at: subkey, of: collection)
+        try limit?.spend(Work.lookUp + Work.ofBytes(value?.count ?? 0))
+        return value
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: range, limit: limit) { range, limit in
+        let found = try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: range, limit: limit) { range, limit in
             collection >= StagedChanges.firstMade ? [] : try base.elements(in: range, of: collection, limit: limit)
         }
+        try self.limit?.spend(found.reduce(Work.lookUp) { $0 + Work.ofReading($1) })
+        return found
     }
 
     package mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
@@ -132,11 +147,13 @@ extension StagedRows {
         put(key, .collection(collection), over: try state(of: key), expiry, slot)
     }
 
-    package mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) {
+    package mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) throws {
+        try limit?.spend(Work.write + Work.ofBytes(value.count))
         changes.elements[collection, default: SortedMap()].update(value, for: subkey)
     }
 
-    package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) {
+    package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws {
+        try limit?.spend(Work.write)
         changes.elements[collection, default: SortedMap()].update(nil, for: subkey)
     }
 

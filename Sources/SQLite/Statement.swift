@@ -82,6 +82,12 @@ package struct Statement: ~Copyable {
         return Int(sqlite3_changes64(sqlite3_db_handle(pointer)))
     }
 
+    /// Like `run`. Returns the rowid of the row that the statement has inserted.
+    package borrowing func runInserting() throws(SQLiteError) -> Int64 {
+        try run()
+        return sqlite3_last_insert_rowid(sqlite3_db_handle(pointer))
+    }
+
     /// Makes the statement ready to run again, and clears what was bound.
     package borrowing func reset() {
         sqlite3_reset(pointer)

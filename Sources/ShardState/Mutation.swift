@@ -14,6 +14,8 @@ package enum Mutation: Sendable {
     case removeExpired(keys: [Key])
     /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
     case watchAbsent(keys: [Key])
+    /// Carries out about this much `Work` of the deferred commands. The leader proposes it, without a session.
+    case step(workMax: UInt16)
     /// Opens the session that the command itself names. `timeToLive` is in milliseconds of the log's stamps.
     case openSession(timeToLive: UInt64)
     case keepSession
@@ -38,6 +40,7 @@ package enum Mutation: Sendable {
         case collection = 27
         case transfer = 28
         case watchAbsent = 32
+        case step = 34
     }
 
     var kind: UInt8 {
@@ -49,6 +52,7 @@ package enum Mutation: Sendable {
         case .transfer: Kind.transfer.rawValue
         case .removeExpired: Kind.removeExpired.rawValue
         case .watchAbsent: Kind.watchAbsent.rawValue
+        case .step: Kind.step.rawValue
         case .openSession: Kind.openSession.rawValue
         case .keepSession: Kind.keepSession.rawValue
         case .compareTables: Kind.compareTables.rawValue
@@ -65,7 +69,7 @@ package enum Mutation: Sendable {
         case .openSession, .keepSession, .compareTables: 1
         case .procedure(let procedure): procedure.position == nil ? 2 : 3
         case .changeLibraries, .removeExpired, .compareRows: 2
-        case .watchAbsent: 3
+        case .watchAbsent, .step: 3
         }
     }
 
@@ -75,7 +79,7 @@ package enum Mutation: Sendable {
         case .transaction(let transaction): transaction.keys
         case .procedure(let procedure): procedure.keys.isEmpty ? .none : .several(procedure.keys)
         case .removeExpired(let keys), .watchAbsent(let keys): .several(keys)
-        case .changeLibraries, .transfer, .openSession, .keepSession, .compareTables, .compareRows: .none
+        case .changeLibraries, .transfer, .step, .openSession, .keepSession, .compareTables, .compareRows: .none
         }
     }
 
@@ -86,7 +90,7 @@ package enum Mutation: Sendable {
         case .transaction(let transaction): transaction.firstWrittenKey
         case .procedure(let procedure): procedure.keys.first ?? []
         case .removeExpired(let keys): keys.first ?? []
-        case .changeLibraries, .transfer, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: []
+        case .changeLibraries, .transfer, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: []
         }
     }
 
@@ -99,7 +103,7 @@ package enum Mutation: Sendable {
         case .write(let write): !write.operation.onlyRemoves
         case .transaction(let transaction): !transaction.isReadOnly
         case .procedure, .changeLibraries, .transfer(.put): true
-        case .transfer, .removeExpired, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: false
+        case .transfer, .removeExpired, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: false
         }
     }
 
@@ -119,7 +123,8 @@ package enum Mutation: Sendable {
             return last.map { Mutation.write($0).events(of: key, isRemoved: isRemoved) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
         // Keys that move to another shard stay as they are for clients. The others change no keys.
-        case .transfer, .procedure, .changeLibraries, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: return []
+        case .transfer, .procedure, .changeLibraries, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows:
+            return []
         }
     }
 
@@ -132,7 +137,7 @@ package enum Mutation: Sendable {
         case .changeLibraries(let change): change.byteCount
         case .transfer(let command): command.byteCount
         case .removeExpired(let keys), .watchAbsent(let keys): keys.reduce(13) { $0 + $1.count + 3 }
-        case .openSession, .keepSession, .compareTables, .compareRows: 16
+        case .openSession, .keepSession, .compareTables, .compareRows, .step: 16
         }
     }
 
@@ -150,6 +155,7 @@ package enum Mutation: Sendable {
         case .watchAbsent(let keys): writer.write(list: keys)
         case .openSession(let timeToLive): writer.write(timeToLive)
         case .keepSession: break
+        case .step(let workMax): writer.write(workMax)
         case .compareTables(let slot, let hash), .compareRows(let slot, let hash):
             writer.write(slot)
             writer.write(hash)
@@ -173,6 +179,7 @@ package enum Mutation: Sendable {
         case .watchAbsent: self = .watchAbsent(keys: try reader.readList())
         case .openSession: self = .openSession(timeToLive: try reader.read())
         case .keepSession: self = .keepSession
+        case .step: self = .step(workMax: try reader.read())
         case .compareTables: self = .compareTables(slot: try reader.read(), hash: try reader.read())
         case .compareRows: self = .compareRows(slot: try reader.read(), hash: try reader.read())
         }
@@ -201,6 +208,7 @@ extension Mutation: Hashable {
         case (.compareTables(let a, let b), .compareTables(let c, let d)), (.compareRows(let a, let b), .compareRows(let c, let d)):
             (a, b) == (c, d)
         case (.keepSession, .keepSession): true
+        case (.step(let left), .step(let right)): left == right
         default: false
         }
     }

@@ -40,6 +40,9 @@ package enum Query: ByteForm, Sendable {
     /// The shard's `AbsentKeys`, in their byte form.
     case absentKeys
 
+    /// For each command the byte form of its outcome, which is `deferred` until it has finished. Nil if the shard knows nothing of it.
+    case deferredOutcomes([CommandID])
+
     package static let version: UInt8 = 1
 
     /// The kinds that are no `OperationCode.kind`. Those from 9 on need feature level 2, and those from 29 on level 3.
@@ -69,6 +72,7 @@ package enum Query: ByteForm, Sendable {
         case premises = 29
         case keySet = 30
         case absentKeys = 33
+        case deferredOutcomes = 34
     }
 
     private var kind: UInt8 {
@@ -90,6 +94,7 @@ package enum Query: ByteForm, Sendable {
         case .premises: kind = .premises
         case .keySet: kind = .keySet
         case .absentKeys: kind = .absentKeys
+        case .deferredOutcomes: kind = .deferredOutcomes
         }
         return kind.rawValue
     }
@@ -107,7 +112,8 @@ package enum Query: ByteForm, Sendable {
         case .read(let read): read.routedKeys
         case .modifiedSlots(let keys), .rows(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
-        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .premises, .keySet, .absentKeys:
+        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .premises, .keySet, .absentKeys,
+            .deferredOutcomes:
             .none
         }
     }
@@ -121,6 +127,7 @@ package enum Query: ByteForm, Sendable {
         case .transaction(let transaction): transaction.byteCount
         case .elements(_, let range, _): range.lower.count + range.upper.count + 30
         case .premises: Premises.byteCountMax + 2
+        case .deferredOutcomes(let ids): 16 * ids.count + 5
         case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys: 11
         }
     }
@@ -155,6 +162,11 @@ package enum Query: ByteForm, Sendable {
             writer.write(flag: range.isReversed)
             writer.write(Int64(limit))
         case .premises(let premises): premises.write(to: &writer)
+        case .deferredOutcomes(let ids):
+            writer.write(list: ids) { writer, id in
+                writer.write(id.session.rawValue)
+                writer.write(id.sequence)
+            }
         case .count, .databaseSizes, .libraries, .transfers, .keySet, .absentKeys: break
         }
     }
@@ -207,6 +219,11 @@ package enum Query: ByteForm, Sendable {
         case .premises: self = .premises(try Premises(from: &reader))
         case .keySet: self = .keySet
         case .absentKeys: self = .absentKeys
+        case .deferredOutcomes:
+            self = .deferredOutcomes(
+                try reader.readList { (item) throws(CodingError) in
+                    CommandID(session: SessionID(rawValue: try item.read()), sequence: try item.read())
+                })
         }
     }
 
@@ -227,6 +244,7 @@ extension Query: Hashable {
         case (.elements(let a, let b, let c), .elements(let d, let e, let f)): (a, b, c) == (d, e, f)
         case (.premises(let left), .premises(let right)): left == right
         case (.movingRows(let left), .movingRows(let right)): left == right
+        case (.deferredOutcomes(let left), .deferredOutcomes(let right)): left == right
         default: left.kind == right.kind && left.keys == right.keys
         }
     }

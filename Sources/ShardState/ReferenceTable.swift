@@ -14,10 +14,12 @@ package struct ReferenceTable: Hashable, Sendable {
 
     /// Slots ascend. Slots without a command are left out.
     @discardableResult
-    package mutating func apply(_ command: SessionCommand, slot: UInt64, stamp: UInt64) throws -> Outcome {
+    package mutating func apply(
+        _ command: SessionCommand, slot: UInt64, stamp: UInt64, report: (Turn, inout MemoryRows) throws -> Void = { _, _ in }
+    ) throws -> Outcome {
         precondition(slot > appliedUpTo, "slots are applied in their order")
         appliedUpTo = slot
-        return try machine.apply(command, slot: slot, stamp: stamp, to: &rows)
+        return try machine.apply(command, slot: slot, stamp: stamp, to: &rows, report: report)
     }
 
     /// `bytes` is the payload of a log entry of kind *command*.

@@ -44,3 +44,20 @@ package enum Refusal: Hashable, Sendable {
     /// The leader or a majority has no room on its disks.
     case diskFull
 }
+
+extension ServiceMessage {
+    /// The largest answer that a node of release 0.2.0 takes.
+    package static let earlierAnswerBytesMax: Int = 15 << 20
+
+    /// What a node below feature level 3 gets instead, since it would end the stream at an outcome that it does not know. It may have no replica
+    /// of the shard, and so not hold the level down. Nil if it gets nothing: it asks again, and takes a late outcome like any other.
+    package var forEarlierRelease: ServiceMessage? {
+        switch self {
+        case .outcome(_, _, .failed(.deferred)), .outcome(_, _, .failed(.locked)): nil
+        case .answer(let token, .failed(.locked)): .queryRefused(token: token, .notLeader(nil))
+        case .answer(let token, let outcome) where outcome.byteCount > Self.earlierAnswerBytesMax:
+            .answerTooLarge(token: token, byteCount: UInt64(outcome.byteCount))
+        default: self
+        }
+    }
+}

@@ -17,10 +17,13 @@ package struct SessionCommand: Hashable, Sendable {
     /// The largest answer that can reach the client. From feature level 3 on, the leader adds it to transactions and to commands on
     /// collections. A command with a larger answer changes nothing.
     package let answerBytesMax: UInt32?
+    /// The `Work` that the entry itself may do; further steps do the rest. From feature level 3 on, the leader adds it to all commands that
+    /// can be long.
+    package let workMax: UInt16?
 
     package init(
         session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, mutation: Mutation, time: UInt64 = 0,
-        answerBytesMax: UInt32? = nil
+        answerBytesMax: UInt32? = nil, workMax: UInt16? = nil
     ) {
         self.session = session
         self.sequence = sequence
@@ -29,6 +32,7 @@ package struct SessionCommand: Hashable, Sendable {
         self.mutation = mutation
         self.time = time
         self.answerBytesMax = answerBytesMax
+        self.workMax = workMax
     }
 
     /// Below feature level 3 such a transaction is like any other.
@@ -59,6 +63,7 @@ package struct SessionCommand: Hashable, Sendable {
 ///
 /// A command whose effect depends on time ends with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
 /// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction or a command on collections.
+/// `workMax`, u16, follows it, or else the operands.
 ///
 /// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
 /// count of bytes and the bytes.
@@ -69,6 +74,7 @@ extension SessionCommand: ByteForm {
     package static let keyBytesMax = Int(UInt16.max)
 
     private static let limitByteCount = MemoryLayout<UInt32>.size
+    private static let workByteCount: Int = MemoryLayout<UInt16>.size
     private static let timeByteCount = MemoryLayout<UInt64>.size
 
     package var byteCount: Int { 40 + mutation.byteCount }
@@ -88,6 +94,7 @@ extension SessionCommand: ByteForm {
         if isKeyLong { writer.write(counted: key) }
         mutation.writeRest(to: &writer)
         if let answerBytesMax, Self.hasAnswerLimit(kind: kind) { writer.write(answerBytesMax) }
+        if let workMax, Self.takesSteps(kind: kind) { writer.write(workMax) }
         if Self.hasTime(kind: kind) { writer.write(time) }
     }
 
@@ -105,11 +112,14 @@ extension SessionCommand: ByteForm {
             guard key.count > Self.keyBytesMax else { throw .malformed("a long key") }
         }
         let mutation = try Mutation(kind: kind, firstKey: key, restFrom: &reader)
-        let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining == Self.limitByteCount + Self.timeByteCount
+        let timeByteCount = hasTime ? Self.timeByteCount : 0
+        let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining >= Self.limitByteCount + timeByteCount
         let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
+        let hasWork = Self.takesSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
+        let workMax = hasWork && reader.remaining == Self.workByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
         self.init(
             session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation,
-            time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax)
+            time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax, workMax: workMax)
     }
 
     /// Whether the command has the form of version 2.
@@ -121,12 +131,22 @@ extension SessionCommand: ByteForm {
         return bytes.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
     }
 
-    /// Whether the leader has to add `answerBytesMax` to the command, from feature level 3 on.
-    package static func needsAnswerLimit(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && hasAnswerLimit(kind: bytes[1]) }
+    /// Reads that one field; nil if it is empty.
+    package static func firstKey(in bytes: [UInt8]) -> Key? {
+        let count = bytes.count > 4 ? Int(bytes[2]) << 8 | Int(bytes[3]) : 0
+        return count > 0 ? Key(bytes[4...].prefix(count)) : nil
+    }
 
-    /// Requires that `needsAnswerLimit`, and that the command has no limit yet.
-    package static func add(answerBytesMax: UInt32, to bytes: inout [UInt8]) {
-        withUnsafeBytes(of: answerBytesMax.littleEndian) { bytes.insert(contentsOf: $0, at: bytes.count - timeByteCount) }
+    /// Whether the leader has to add limits to the command, from feature level 3 on.
+    package static func needsLimits(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && takesSteps(kind: bytes[1]) }
+
+    /// Requires that `needsLimits`, and that the command has none yet.
+    package static func add(answerBytesMax: UInt32, workMax: UInt16, to bytes: inout [UInt8]) {
+        func insert(_ limit: UnsafeRawBufferPointer) {
+            bytes.insert(contentsOf: limit, at: bytes.count - (needsTime(bytes) ? timeByteCount : 0))
+        }
+        if hasAnswerLimit(kind: bytes[1]) { withUnsafeBytes(of: answerBytesMax.littleEndian, insert) }
+        withUnsafeBytes(of: workMax.littleEndian, insert)
     }
 
     /// Whether the leader has to carry the command out, instead of proposing it as it is.
@@ -144,8 +164,9 @@ extension SessionCommand: ByteForm {
     /// would stop the other replicas.
     package static func isReadable(_ bytes: [UInt8], atLevel level: UInt16) -> Bool {
         guard let command = try? SessionCommand(bytes: bytes) else { return false }
-        // The leader adds the limit. A second one would make the entry unreadable.
-        return command.answerBytesMax == nil && command.mutation.neededLevel <= level && (level >= 3 || !hasLongKey(bytes))
+        // The leader adds the limits. Second ones would make the entry unreadable.
+        return command.answerBytesMax == nil && command.workMax == nil && command.mutation.neededLevel <= level
+            && (level >= 3 || !hasLongKey(bytes))
     }
 
     /// False for commands that free room or need none: deletes, and a session's own commands. A leader accepts these while a disk is full.
@@ -156,6 +177,13 @@ extension SessionCommand: ByteForm {
     }
 
     private static func hasTime(kind: UInt8) -> Bool { hasTimeByKind[Int(kind)] == true }
+
+    private static func takesSteps(kind: UInt8) -> Bool { takesStepsByKind[Int(kind)] }
+
+    private static let takesStepsByKind: [Bool] = (0...UInt8.max).map { kind in
+        Mutation.Kind(rawValue: kind).map { hasAnswerLimit(kind: kind) || $0 == .removeExpired }
+            ?? Catalog.write(kind, isCollection: false)?.code.takesSteps ?? false
+    }
 
     /// Nil for an unknown kind.
     private static let hasTimeByKind: [Bool?] = (0...UInt8.max).map { kind in

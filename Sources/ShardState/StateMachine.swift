@@ -8,251 +8,138 @@ package import Rows
 package struct StateMachine: Hashable, Sendable {
     /// The longest value that a command makes, in bytes: Redis's 512 MiB. A cluster's own limit is lower, and comes with the command.
     package static let valueBytesMax: Int = 512 << 20
+    /// Waiting commands would have shared a batch if they had not been deferred. So a step may do this many times its work for them.
+    private static let waitingShare: Int = 4
 
     package private(set) var sessions: Sessions
-    package private(set) var libraries: FunctionLibraries
-    package private(set) var transfers: KeyTransfers
-    package private(set) var absentKeys: AbsentKeys
-    /// Every replica of a shard must have the same.
-    private let valueBytesMax: Int
-
-    // Replicas of release 0.2.0 must get the same result from an entry that they can read. So the entry itself says which rules hold
-    // (docs/protocol.md, "Sizes"). These two change only while an entry is applied.
-    private var isSecondLevel: Bool = false
-    private var answerBytesMax: Int = .max
+    package private(set) var deferred: DeferredCommands
+    private var interpreter: Interpreter
 
     package init(
         sessions: Sessions = Sessions(), libraries: FunctionLibraries = FunctionLibraries(), transfers: KeyTransfers = KeyTransfers(),
-        absentKeys: AbsentKeys = AbsentKeys(), valueBytesMax: Int = StateMachine.valueBytesMax
+        absentKeys: AbsentKeys = AbsentKeys(), deferred: DeferredCommands = DeferredCommands(),
+        valueBytesMax: Int = StateMachine.valueBytesMax
     ) {
-        self.absentKeys = absentKeys
-        self.sessions = sessions
-        self.libraries = libraries
-        self.transfers = transfers
-        self.valueBytesMax = valueBytesMax
+        (self.sessions, self.deferred) = (sessions, deferred)
+        interpreter = Interpreter(libraries: libraries, transfers: transfers, absentKeys: absentKeys, valueBytesMax: valueBytesMax)
     }
+
+    package var libraries: FunctionLibraries { interpreter.libraries }
+    package var transfers: KeyTransfers { interpreter.transfers }
+    package var absentKeys: AbsentKeys { interpreter.absentKeys }
 
     /// The sessions that changed since the last call. They have to be written in the same transaction as the rows.
     package mutating func takeSessionChanges() -> SessionChanges { sessions.takeChanges() }
 
     mutating func forgetSessions() { sessions = Sessions() }
 
-    // MARK: Mutations
+    // MARK: The log
 
     /// `stamp` is the log entry's, in milliseconds. A command that has been applied before changes nothing, and has the same outcome.
-    package mutating func apply(_ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout some Rows) throws -> Outcome {
+    package mutating func apply<Base: Rows>(
+        _ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout Base, report: (Turn, inout Base) throws -> Void = { _, _ in }
+    ) throws -> Outcome {
         rows.advance(to: command.time)
-        // The leader proposes these two without a session.
+        if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
+        // The leader proposes these three without a session.
         switch command.mutation {
-        case .removeExpired, .transfer(.claim): return try perform(command.mutation, slot: slot, on: &rows)
+        case .step(let workMax): return try step(workMax: max(Int(workMax), 1), slot: slot, stamp: stamp, on: &rows, report: report)
+        case .removeExpired(let keys): return try removeExpired(keys, command, slot: slot, on: &rows)
+        case .transfer(.claim): return try interpreter.perform(command, slot: slot, on: &rows)
         default: break
         }
         switch sessions.admit(command, stamp: stamp) {
         case .settled(let outcome): return outcome
         case .fresh(let index):
-            let outcome = try perform(command, slot: slot, on: &rows)
+            let outcome = try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
             sessions.keep(outcome, of: command, at: index)
             return outcome
         }
     }
 
-    /// Carries out a command without asking its session. A leader also uses this to foresee what the end of its log will do.
+    /// Nil if no deferred command is in the command's way.
+    private mutating func holdBack(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
+        guard !deferred.isIdle else { return nil }
+        if case .transfer(.handOver(let receiver, _)) = command.mutation, let keys = transfers[receiver]?.keys, deferred.use(keys) {
+            return .failed(.locked)
+        }
+        let footprint = Footprint(.mutation(command.mutation))
+        guard deferred.overlap(footprint), interpreter.serves(command.mutation) else { return nil }
+        // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
+        if case .transaction(let transaction) = command.mutation, transaction.premises != nil { return .failed(.outOfOrder) }
+        guard !deferred.isFull else { return .failed(.outOfOrder) }
+        deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
+        return .failed(.deferred)
+    }
+
+    private mutating func begin<Base: Rows>(
+        _ command: SessionCommand, slot: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws -> Outcome {
+        guard let workMax = command.workMax, !deferred.isFull else { return try interpreter.perform(command, slot: slot, on: &rows) }
+        var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), room: Int(workMax))
+        if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
+        deferred.add(DeferredCommand(command, slot: slot, run.progress))
+        return .failed(.deferred)
+    }
+
+    /// Only the keys that deferred commands use wait for them.
+    private mutating func removeExpired(_ keys: [Key], _ command: SessionCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome
+    {
+        func removal(_ keys: [Key]) -> SessionCommand {
+            SessionCommand(
+                session: .none, sequence: 0, answeredBelow: 0, mutation: .removeExpired(keys: keys), time: command.time,
+                workMax: command.workMax)
+        }
+        let (used, limit) = (keys.filter(deferred.use), command.workMax.map { WorkLimit(Int($0)) })
+        guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
+        _ = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
+        deferred.add(DeferredCommand(removal(used), slot: slot, CommandProgress(time: rows.time)))
+        return .failed(.deferred)
+    }
+
+    private mutating func step<Base: Rows>(
+        workMax: Int, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws -> Outcome {
+        var (kept, room) = ([DeferredOutcomes.Kept](), 0)
+        var interpreter = interpreter
+        func turn(_ next: inout DeferredCommand) throws -> Bool {
+            var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), room: workMax)
+            let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
+            // One long command is enough for a step.
+            (next.progress, room) = (run.progress, outcome == nil ? 0 : room - max(workMax - run.room, 1))
+            guard let outcome else { return false }
+            if outcome != .failed(.deferred) {
+                try report(.finished(next.command.id, outcome), &rows)
+                if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }
+            }
+            return true
+        }
+        try deferred.continueOne(turn)
+        room = Self.waitingShare * workMax
+        try deferred.beginWaiting { room > 0 ? try turn(&$0) : nil }
+        deferred.outcomes.add(kept)
+        self.interpreter = interpreter
+        return .done
+    }
+
+    // MARK: Outside of the log's order
+
+    /// Carries out a whole command without asking its session. A leader uses this to foresee what the end of its log will do.
     package mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        isSecondLevel = command.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: command.mutation.kind)
-        answerBytesMax = command.answerBytesMax.map(Int.init) ?? .max
-        defer { (isSecondLevel, answerBytesMax) = (false, .max) }
-        let largestID = rows.largestID
-        let isServed = transfers.servesAll || transfers.serves(.mutation(command.mutation))
-        let outcome = isServed ? try perform(command.mutation, slot: slot, on: &rows) : .failed(.keysElsewhere)
-        if rows.largestID != largestID { try absentKeys.forgetWritten(by: command.mutation, in: rows) }
-        return outcome
+        try interpreter.perform(command, slot: slot, on: &rows)
     }
 
-    private mutating func perform(_ mutation: Mutation, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        switch mutation {
-        case .write(let write) where !isSecondLevel && write.mayAnswerManyElements:
-            // A command whose answer could not reach its client changes nothing. Otherwise a pop would lose the elements that it took.
-            let (outcome, changes) = try stage(write, slot: slot, over: rows)
-            guard outcome.byteCount <= answerBytesMax else { return .failed(.answersTooLarge) }
-            try changes.commit(to: &rows, slot: slot)
-            return outcome
-        case .write(let write): return try perform(write, slot: slot, on: &rows)
-        case .transaction(let transaction): return try perform(transaction, slot: slot, on: &rows)
-        case .procedure: return .transaction(nil)
-        case .changeLibraries(let change): return libraries.apply(change)
-        case .transfer(.libraries(let attempt, let change)) where transfers.isCopying(attempt): return libraries.apply(change)
-        case .transfer(let command):
-            let outcome = try transfers.perform(command, slot: slot, on: &rows)
-            absentKeys.receive(command, outcome)
-            return outcome
-        case .removeExpired(let keys): return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows))
-        case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ (transfers.incoming?.slotsBefore ?? 0), in: rows)
-        // `Sessions` has carried out the first two, and the owner of the table compares the hashes.
-        case .openSession, .keepSession, .compareTables, .compareRows: return .done
-        }
-    }
-
-    /// A log, a transaction and a script all carry out writes through this.
+    /// A script carries out its writes through this.
     package func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        let context = context(slot: slot, now: rows.time)
-        do { return try write.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
+        try interpreter.perform(write, slot: slot, on: &rows)
     }
 
-    package func context(slot: UInt64 = 0, now: UInt64) -> OperationContext {
-        OperationContext(slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, answerBytesMax: answerBytesMax)
-    }
+    package func context(slot: UInt64 = 0, now: UInt64) -> OperationContext { interpreter.context(slot: slot, now: now) }
 
-    private func stage(_ write: AnyWrite, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedChanges) {
-        var staged = StagedRows(over: rows)
-        let outcome = try perform(write, slot: slot, on: &staged)
-        return (outcome, staged.changes)
-    }
-
-    /// A key may have been written again since the leader found it (docs/protocol.md, "Expiry").
-    private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows) throws -> Int64 {
-        var count: Int64 = 0
-        for key in keys {
-            if let state = try rows.state(of: key) {
-                // Of a hash, only some fields may have expired.
-                if state.kind == .hash { try rows.removeDueFields(of: key, slot: slot) }
-            } else {
-                _ = try rows.remove(key)
-                count += 1
-            }
-        }
-        return count
-    }
-
-    // MARK: Queries
-
-    /// Answers from the current rows. Throws only the errors of `rows`. `time` is the group's, and only counts for how long a key will live.
+    /// Answers from the current rows, which `DeferredCommands.lock` has to allow. Throws only the errors of `rows`. `time` is the group's, and
+    /// only counts for how long a key will live.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
-        guard transfers.servesAll || transfers.serves(.query(query)) else { return .failed(.keysElsewhere) }
-        do { return try answerServed(query, from: rows, at: time) } catch is WrongKind { return .failed(.wrongKind) }
-    }
-
-    private func answerServed(_ query: Query, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
-        switch query {
-        case .get(let key): return .value(try rows.value(of: key))
-        case .read(let read): return try read.answer(from: rows, in: context(now: max(time, rows.time)))
-        case .scan(let after, let count, let pattern, let kind, let database):
-            return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
-        case .count: return .integer(keyspace(rows).size(of: .first))
-        case .databaseSizes: return .integers((0..<Int64(Database.count)).compactMap { Database($0).map(keyspace(rows).size) })
-        case .randomKey(let seed, let database): return .value(try keyspace(rows).randomKey(seed: seed, in: database))
-        case .modifiedSlots(let keys): return .integers(try keys.map { Int64(clamping: try version(of: $0, in: rows)) })
-        case .transaction(let transaction): return try answer(transaction, from: rows, at: time)
-        case .libraries: return .values(libraries.all.map(\.bytes))
-        case .rows(let keys): return .items(try keys.map { try Self.row(of: $0, in: rows) })
-        case .movingRows(let keys):
-            return .items(try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerServed($0, from: rows, at: time) })
-        case .transfers: return .values(transfers.all.map(\.bytes))
-        case .elements(let collection, let range, let limit):
-            return .values(try rows.elements(in: range, of: collection, limit: limit).flatMap { [$0.subkey, $0.value] })
-        case .premises: return .done
-        case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
-        case .absentKeys: return .value(absentKeys.bytes)
-        }
-    }
-
-    private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> { Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel) }
-
-    private static func row(of key: Key, in rows: some ReadableRows) throws -> Outcome {
-        let state = try rows.state(of: key)
-        let value: Bytes? =
-            switch try rows.content(of: key, state) {
-            case nil: nil
-            case .string(let value): value
-            case .collection(let collection): collection.bytes
-            }
-        return .items([.value(value), .integer(Int64(state?.kind?.rawValue ?? 0)), .integer(Int64(clamping: state?.expiresAt ?? 0))])
-    }
-
-    /// What `WATCH` knows a key by.
-    private func version(of key: Key, in rows: some ReadableRows) throws -> UInt64 {
-        guard let state = try rows.state(of: key) else { return absentKeys.version(of: key) }
-        return transfers.modifiedSlot(state)
-    }
-
-    // MARK: Transactions
-
-    private mutating func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        let premises = transaction.premises
-        guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
-            return premises == nil ? .transaction(nil) : .failed(.outOfOrder)
-        }
-        if let premises, try !holds(premises, transaction.expected, in: rows) { return .failed(.outOfOrder) }
-        if !isSecondLevel, transaction.isPipelinedRead { return try answer(pipelined: transaction, from: rows) }
-        let (outcome, changes) = try stage(transaction, slot: slot, over: rows)
-        try changes?.commit(to: &rows, slot: slot)
-        return outcome
-    }
-
-    /// The reads may be separate requests, so one whose answer is too large fails alone.
-    private func answer(pipelined transaction: Transaction, from rows: some ReadableRows) throws -> Outcome {
-        var outcomes: [Outcome] = []
-        var room = answerBytesMax
-        for case .query(let query) in transaction.commands {
-            let outcome = try answer(query, from: rows, at: rows.time)
-            let byteCount = outcome.byteCount
-            outcomes.append(byteCount <= room ? outcome : .failed(.answersTooLarge))
-            if byteCount <= room { room -= byteCount }
-        }
-        return .transaction(outcomes)
-    }
-
-    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows) throws -> (Outcome, StagedChanges?) {
-        var staged = StagedRows(over: rows, at: transaction.premises?.time)
-        var outcomes: [Outcome] = []
-        var byteCount = 0
-        for command in transaction.commands {
-            let outcome =
-                switch command {
-                case .query(let query): try answer(query, from: staged, at: rows.time)
-                case .mutation(.write(let write)): try perform(write, slot: slot, on: &staged)
-                case .mutation: preconditionFailure("a transaction has no other mutations than writes")
-                }
-            // A later command may delete the key again.
-            if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
-            if transaction.reply == nil { byteCount += outcome.byteCount }
-            guard byteCount <= min(Outcome.transactionBytesMax, answerBytesMax) else { return (.failed(.answersTooLarge), nil) }
-            outcomes.append(outcome)
-        }
-        return (transaction.reply.map { .value($0) } ?? .transaction(outcomes), staged.changes)
-    }
-
-    private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
-        guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
-            return .transaction(nil)
-        }
-        var outcomes: [Outcome] = []
-        var byteCount = 0
-        for case .query(let query) in transaction.commands {
-            let outcome = try answer(query, from: rows, at: time)
-            outcomes.append(outcome)
-            // No client sends `elements`. A transfer of keys does, and has to get them however large they are.
-            if case .elements = query { continue }
-            byteCount += outcome.byteCount
-            guard byteCount <= Transaction.readBytesMax else { return .failed(.answersTooLarge) }
-        }
-        return .transaction(outcomes)
-    }
-
-    private func holds(_ conditions: [WatchedKey], in rows: some ReadableRows) throws -> Bool {
-        for watched in conditions where try !watched.isUnchanged(version(of: watched.key, in: rows)) { return false }
-        return true
-    }
-
-    private func holds(_ premises: Premises, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
-        for (query, digest) in [(Query.keySet, premises.keySet), (Query.libraries, premises.libraries)] {
-            if let digest, try Premises.digest(of: answer(query, from: rows)) != digest { return false }
-        }
-        // Another client may have seen that a field is gone which the script has still found. A hash's row does not show that.
-        guard premises.time < rows.time else { return true }
-        for row in expected where try rows.state(of: row.key)?.kind == .hash {
-            guard let hash = try rows.collection(of: row.key), !hash.details.isEmpty else { continue }
-            if try rows.hasFields(of: hash, expiringAfter: premises.time, through: rows.time) { return false }
-        }
-        return true
+        if case .deferredOutcomes(let ids) = query { return .values(deferred.outcomes(of: ids)) }
+        return try interpreter.answer(query, from: rows, at: time)
     }
 }

@@ -8,7 +8,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var reads = Reads.lease
     package var transport = Transport.udp
     package var keyBytesMax = 4096
-    package var valueBytesMax = 1_048_576
+    package var valueBytesMax = 16 << 20
     /// How long a client waits for an outcome before it gets an error.
     package var requestTimeout = TimeSpan.milliseconds(5000)
     /// How old a `READONLY` answer may be.

@@ -57,3 +57,10 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         }
     }
 }
+
+extension StorageError {
+    /// For an error of a table's rows.
+    init(reading error: any Error, path: String) {
+        self = (error as? SQLiteError).map { StorageError($0, path: path) } ?? StorageError(.other, "\(path): \(error)")
+    }
+}

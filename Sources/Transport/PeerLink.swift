@@ -71,13 +71,16 @@ final class PeerLink {
 
     func stop() { connection?.stop() }
 
+    /// An older program ends the stream at a longer message.
+    private var messageByteCountMax: Int {
+        codec.supportedLevel(of: peer) >= .third ? limits.longMessageByteCountMax : limits.messageByteCountMax
+    }
+
     func send(_ envelope: Envelope, shard: ShardID) {
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(envelope, shard: shard) {
             messagesSentByDatagram += 1
         } else {
-            // An older program ends the stream at a longer message.
-            let limit = codec.supportedLevel(of: peer) >= .third ? limits.replicaMessageByteCountMax : limits.messageByteCountMax
-            connection?.send(byteCountMax: limit) { $0.writeSection(envelope, shard: shard, version: $1) }
+            connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(envelope, shard: shard, version: $1) }
         }
     }
 
@@ -92,7 +95,8 @@ final class PeerLink {
     }
 
     func send(_ body: ServiceMessage, shard: ShardID) {
-        connection?.send { $0.writeSection(body, shard: shard, version: $1) }
+        guard let body = codec.supportedLevel(of: peer) >= .third ? body : body.forEarlierRelease else { return }
+        connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(body, shard: shard, version: $1) }
     }
 
     /// Drops the message if the peer's program does not know it, or if many messages of replicas would have to wait behind it.
@@ -102,7 +106,7 @@ final class PeerLink {
             counts.value.queueDropped += 1
             return
         }
-        connection.send { bytes, _ in bytes.writeSection(message) }
+        connection.send(byteCountMax: messageByteCountMax) { bytes, _ in bytes.writeSection(message) }
     }
 
     /// - Parameter sender: nil while there is no datagram socket.

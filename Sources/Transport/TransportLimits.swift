@@ -8,13 +8,12 @@ package struct TransportLimits: Sendable {
     package var frameByteCountMax = 66 << 20
     /// The most bytes in one message. A longer one is dropped and counted.
     package var messageByteCountMax = 16 << 20
-    /// The same between replicas from release 0.3.0 on. A log of release 0.2.0 may hold an entry of up to 64 MiB, which a promise has
-    /// to report and a new member may have to fetch.
-    package var replicaMessageByteCountMax: Int = 65 << 20
+    /// The same from release 0.3.0 on. It has room for a value of the greatest length.
+    package var longMessageByteCountMax: Int = 65 << 20
     /// A frame on a stream is closed once it has this many bytes, so that its receiver can begin.
     package var frameByteCountAim = 256 << 10
-    /// The most bytes that wait for one peer's stream. Further messages are dropped and counted.
-    package var queueByteCountMax = 64 << 20
+    /// The most bytes that wait for one peer's stream: heartbeats find room behind two messages of the greatest length. Further messages are dropped and counted.
+    package var queueByteCountMax = 144 << 20
     /// While as many bytes wait for a peer's stream, messages from clients to clients are dropped and counted.
     package var broadcastQueueByteCountMax = 16 << 20
     /// The most connections that others have dialled. A further one is closed at once.

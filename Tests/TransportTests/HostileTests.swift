@@ -188,7 +188,7 @@ import Wire
     @Test func aMessageBeyondEveryLimitIsDropped() async throws {
         var limits = TransportLimits.quick
         limits.messageByteCountMax = 100_000
-        limits.replicaMessageByteCountMax = 100_000
+        limits.longMessageByteCountMax = 100_000
         try await withPair(limits: limits) { _, first, second in
             let ballot = Ballot(round: 1, node: id(1))
             let entry = Entry(ballot: ballot, stamp: .zero, content: .command(Array(repeating: 7, count: 200_000)))

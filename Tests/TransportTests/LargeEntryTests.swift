@@ -27,7 +27,7 @@ import Transport
 
     @Test func theLimitsHoldTheLargestEntryOfThatRelease() {
         let limits = TransportLimits()
-        #expect(limits.replicaMessageByteCountMax >= 64 << 20 + 1024)
-        #expect(limits.frameByteCountMax >= limits.replicaMessageByteCountMax + limits.frameByteCountAim + 1024)
+        #expect(limits.longMessageByteCountMax >= 64 << 20 + 1024)
+        #expect(limits.frameByteCountMax >= limits.longMessageByteCountMax + limits.frameByteCountAim + 1024)
     }
 }

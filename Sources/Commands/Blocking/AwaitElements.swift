@@ -22,6 +22,9 @@ package struct AwaitElements: ReadOperation, Hashable {
         if case .entries(let ids) = awaited { awaited = .entries(ids.map { $0 == .lastEntry ? .zero : $0 }) }
     }
 
+    /// The leader asks for no client in particular. The answer only decides whom it wakes.
+    package var isHint: Bool { arrival == 0 }
+
     /// A client that only reads a stream takes nothing from the others.
     package var takesElement: Bool { if case .entries = awaited { false } else { true } }
 

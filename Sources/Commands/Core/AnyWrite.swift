@@ -44,6 +44,14 @@ package enum AnyWrite: Sendable {
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         if case .set(let set) = self { try set.apply(to: &rows, in: context) } else { try operation.apply(to: &rows, in: context) }
     }
+
+    /// One step of `apply`. Nil if more have to follow.
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        progress.room -= 2 * Work.lookUp + Work.write
+        guard case .other(let operation) = self else { return try apply(to: &rows, in: context) }
+        if let key = operation.changedHash, try !rows.leaveFewDueFields(of: key, &progress, slot: context.slot) { return nil }
+        return try operation.proceed(&progress, on: &rows, in: context)
+    }
 }
 
 extension WriteOperation {

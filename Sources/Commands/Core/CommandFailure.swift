@@ -47,6 +47,12 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case noCenterMember = 42
     /// The read is too much work for the table's thread. The client's node sends it again, as a procedure.
     case needsProcedure = 43
+    /// The command has its place in the log's order, and its outcome comes later. No client gets this, nor the next two.
+    case deferred = 44
+    /// A deferred command holds one of the keys.
+    case locked = 45
+    /// Another thread answers the read. This never leaves the replica.
+    case takesLong = 46
 
     package var errorText: String {
         switch self {
@@ -79,6 +85,8 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
         case .notAHyperLogLog: "WRONGTYPE Key is not a valid HyperLogLog string value."
         case .noCenterMember: "ERR could not decode requested zset member"
         case .needsProcedure: "ERR the search has too many members to look at: nothing happened"
+        case .deferred: "INDETERMINATE the command waits for a long one: it will happen"
+        case .locked, .takesLong: "UNAVAILABLE a long command is under way: nothing happened"
         case .noLibrary: "ERR Library not found"
         case .libraryExists: "ERR Library already exists"
         case .functionExists: "ERR Function already exists"

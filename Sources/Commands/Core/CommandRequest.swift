@@ -11,15 +11,18 @@ package final class CommandParser: Sendable {
     package let valueBytesMax: Int
     /// The largest command that can be sent to a leader and replicated by it.
     package let commandBytesMax: Int
+    /// The same for `RESTORE`, which has to take all that `DUMP` gives.
+    let restoredBytesMax: Int
     let searchedMembersMax: Int
     package let wallClockMicroseconds: @Sendable () -> UInt64
     package let random: @Sendable () -> UInt64
 
     package init(
-        keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, searchedMembersMax: Int = .max,
+        keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, restoredBytesMax: Int = 0, searchedMembersMax: Int = .max,
         wallClockMicroseconds: @escaping @Sendable () -> UInt64, random: @escaping @Sendable () -> UInt64
     ) {
         (self.keyBytesMax, self.valueBytesMax, self.commandBytesMax) = (keyBytesMax, valueBytesMax, commandBytesMax)
+        self.restoredBytesMax = max(restoredBytesMax, commandBytesMax)
         (self.searchedMembersMax, self.wallClockMicroseconds, self.random) = (searchedMembersMax, wallClockMicroseconds, random)
     }
 
@@ -63,7 +66,9 @@ package final class CommandParser: Sendable {
         }
         // A procedure logs only the effects, which may be much shorter.
         guard byteCount > commandBytesMax, !parsed.hasProcedureFallback else { return }
-        throw RequestError("ERR a \(noun) of \(byteCount) bytes is over the limit of \(commandBytesMax): split it")
+        let bytesMax = parsed.operation is Restore ? restoredBytesMax : commandBytesMax
+        guard byteCount > bytesMax else { return }
+        throw RequestError("ERR a \(noun) of \(byteCount) bytes is over the limit of \(bytesMax): split it")
     }
 }
 

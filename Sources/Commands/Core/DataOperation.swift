@@ -27,6 +27,9 @@ package protocol DataOperation: Equatable, Sendable {
     /// Whether the leader can run the request as a procedure: if the operation needs that, or the group's feature level is too low for it.
     var hasProcedureFallback: Bool { get }
 
+    /// Whether the size of its outcome does not depend on the rows.
+    var hasShortAnswer: Bool { get }
+
     // These follow from `operands`. As requirements they are compiled for each type, without generic calls.
     var firstKey: Key { get }
     var routedKeys: CommandKeys { get }
@@ -45,6 +48,8 @@ package protocol ReadOperation: DataOperation {
     /// Whether its work is about proportional to its operands and to the bytes that it reads. Only then can a budget of bytes bound its time on
     /// the event loop.
     var isLinear: Bool { get }
+    /// Whether its operands alone make it too much work for the table's thread.
+    var isLong: Bool { get }
 }
 
 /// An operation that goes through the log. Every replica must come to the same result, so it uses only its operands, the rows and the context.
@@ -52,6 +57,10 @@ package protocol WriteOperation: DataOperation {
     /// If it throws `WrongKind`, it does so before its first change. Any other error comes from `rows`, and stops the replica.
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome
 
+    /// Does about as much of `apply` as `progress` has room for. Nil if more steps have to follow. No other command uses its keys in between.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome?
+    /// The hash that it changes, and whose due fields go first.
+    var changedHash: Key? { get }
     /// The form in which it travels.
     var erased: AnyWrite { get }
 
@@ -102,20 +111,24 @@ package struct OperationCode: Sendable {
     package let level: UInt16
     /// Whether the leader adds the group's time to the entry.
     package let hasTime: Bool
+    /// Whether the leader limits the work of the entry, from feature level 3 on.
+    package let takesSteps: Bool
     /// For a kind that no migration names: how the ledger's view `log_writes` reads its operands (`migrations/ledger/V0006_log_writes.sql`).
     package var viewSteps: StaticString = ""
 
     package func kind(ofCollections: UInt8) -> UInt8 { isCollection ? ofCollections : number }
 
     /// The operands follow each other as `operands` names them.
-    static func kind(_ number: UInt8, level: UInt16 = 2, hasTime: Bool = false, viewSteps: StaticString = "") -> OperationCode {
-        OperationCode(number: number, isCollection: false, level: level, hasTime: hasTime, viewSteps: viewSteps)
+    static func kind(
+        _ number: UInt8, level: UInt16 = 2, hasTime: Bool = false, takesSteps: Bool = false, viewSteps: StaticString = ""
+    ) -> OperationCode {
+        OperationCode(number: number, isCollection: false, level: level, hasTime: hasTime, takesSteps: takesSteps, viewSteps: viewSteps)
     }
 
     /// The operands are sorted into three lists: keys, numbers, and other strings. The ledger's views can read that without knowing the
     /// operation, so new operations with one key take this form.
     static func collection(_ number: UInt8, level: UInt16 = 2) -> OperationCode {
-        OperationCode(number: number, isCollection: true, level: level, hasTime: true)
+        OperationCode(number: number, isCollection: true, level: level, hasTime: true, takesSteps: true)
     }
 }
 
@@ -168,17 +181,25 @@ extension DataOperation {
 
 extension ReadOperation {
     package var inScript: Self { self }
+    package var hasShortAnswer: Bool { false }
     package var isLinear: Bool { true }
+    package var isLong: Bool { false }
 }
 
 extension WriteOperation {
     /// A collection disappears with its last element, so the operation's own event comes first.
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
     package var onlyRemoves: Bool { false }
+    package var changedHash: Key? { nil }
+    package var hasShortAnswer: Bool { !keyUses.contains { $0.access == .readWrite } }
     package var mayAnswerManyElements: Bool { false }
     package var isFlush: Bool { false }
     package var briefKey: Key? { nil }
     package func undoing(_ outcome: Outcome) -> (any WriteOperation)? { nil }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try apply(to: &rows, in: context)
+    }
 
     package func text(_ quoted: Quoting) -> String {
         let lists = collected()

@@ -256,6 +256,9 @@ extension DataOperation {
         return others.isEmpty ? .one(first) : .several([first] + others)
     }
 
+    /// Whether it reads keys that it does not name.
+    package var hasKeyPatterns: Bool { keyPatterns.contains { $0.contains(UInt8(ascii: "*")) } }
+
     /// The size of the byte form, or a few bytes more.
     package var byteCount: Int { visited(.measure).byteCount + (code.isCollection ? 16 : 4) }
 

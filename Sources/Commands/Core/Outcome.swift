@@ -21,6 +21,8 @@ package enum Outcome: Hashable, Sendable {
 
     /// The largest answer to one command on collections. The command stops reading at this size, and fails.
     package static let bytesMax: Int = 64 << 20
+    /// An answer with a value of the greatest length may be this much larger.
+    package static let excessBytes: Int = 128 << 10
     /// The same for all answers of a transaction that writes, which every replica keeps for a retry.
     package static let transactionBytesMax: Int = 8 << 20
 }
@@ -34,10 +36,13 @@ struct BoundedAnswer {
     /// `count` may come from a client, so it reserves room only for a short answer.
     init(expecting count: Int = 0) { if count > 0 { values.reserveCapacity(min(count, 256)) } }
 
+    /// What a value counts. The longest one leaves room for its field or its ID, so that it can be read at all.
+    static func byteCount(of valueBytes: Int) -> Int { min(valueBytes, Outcome.bytesMax - Outcome.excessBytes) + 16 }
+
     mutating func append(_ value: [UInt8]) { append(optional: value) }
 
     mutating func append(optional value: [UInt8]?) {
-        byteCount += (value?.count ?? 0) + 16
+        byteCount += Self.byteCount(of: value?.count ?? 0)
         isTooLong = byteCount > Outcome.bytesMax
         values.append(value)
     }

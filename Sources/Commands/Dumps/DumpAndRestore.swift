@@ -1,6 +1,6 @@
 import RDB
 import RESP
-import Rows
+package import Rows
 
 /// Returns a string, or a collection's type and its `FlatCollection`. The client's node makes the payload of that.
 struct Dump: ReadOperation {
@@ -56,13 +56,13 @@ struct Dump: ReadOperation {
 }
 
 /// Creates a key with a whole collection. `RESTORE` of a string is a `SetString`.
-struct Restore: WriteOperation {
+package struct Restore: WriteOperation {
     var key: Key = []
     var timeToLive: TimeToLive = .unlimited
     var replaces: Bool = false
     var collection: FlatCollection = FlatCollection()
 
-    static let commands: [DataCommand] = .single(
+    package static let commands: [DataCommand] = .single(
         "restore", arity: -4, .slowWrite, keys: .one(.overwrite, .update), .generic, categories: [.keyspace, .dangerous], since: "2.6.0",
         complexity: "O(N)", "Creates a key from what DUMP has returned, here or in Redis."
     ) { .write(try parse($0), .applied(.ok, else: .error("BUSYKEY Target key name already exists."))) }
@@ -83,7 +83,7 @@ struct Restore: WriteOperation {
         guard number >= 0 else { throw RequestError("ERR Invalid TTL value, must be >= 0") }
         let timeToLive = number == 0 ? nil : given
         let collection: FlatCollection
-        switch try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.commandBytesMax) {
+        switch try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) {
         case .string(let value):
             try request.parser.checkValue(byteCount: value.count)
             return SetString(key: key, value: value, condition: replaces ? .always : .ifAbsent, timeToLive: timeToLive)
@@ -97,9 +97,9 @@ struct Restore: WriteOperation {
         return Restore(key: key, timeToLive: timeToLive ?? .unlimited, replaces: replaces, collection: collection)
     }
 
-    var code: OperationCode { .collection(111) }
+    package var code: OperationCode { .collection(111) }
 
-    mutating func operands(_ coder: inout OperandCoder) {
+    package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.timeToLive(&timeToLive)
         coder.flag(&replaces)
@@ -108,7 +108,7 @@ struct Restore: WriteOperation {
         coder.each(&collection.numbers, 0) { $0.number(&$1) }
     }
 
-    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard try replaces || rows.state(of: key) == nil else { return .set(isApplied: false, previous: nil) }
         guard let value = collection.value, value.isValid else { return .failed(.wrongKind) }
         _ = try rows.remove(key)
@@ -117,6 +117,18 @@ struct Restore: WriteOperation {
             if expiry != .never, let stored = try rows.collection(of: key) { try rows.put(key, stored, expiry: expiry, slot: context.slot) }
         }
         return .set(isApplied: true, previous: nil)
+    }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard let expiry = timeToLive.expiry(at: rows.time) else { return try apply(to: &rows, in: context) }
+        if progress.phase == 0 {
+            guard collection.strings.count + collection.numbers.count > progress.affordable(2 * Work.write),
+                try replaces || rows.state(of: key) == nil, collection.value?.isValid == true
+            else { return try apply(to: &rows, in: context) }
+            progress.phase = 1
+        }
+        let isDone = try RestoreSteps(collection: collection, key: key, expiry: expiry).proceed(&progress, on: &rows, slot: context.slot)
+        return isDone ? .set(isApplied: true, previous: nil) : nil
     }
 
     private func store(_ value: RDBValue, in rows: inout some Rows, _ context: OperationContext) throws {
@@ -139,5 +151,5 @@ struct Restore: WriteOperation {
         }
     }
 
-    func events(for key: Key) -> [KeyEvent] { [.generic("restore")] }
+    package func events(for key: Key) -> [KeyEvent] { [.generic("restore")] }
 }

@@ -77,15 +77,18 @@ extension FlatCollection {
     }
 }
 
-private struct FlatStreamReader {
+/// Reads the parts of a stream in their order.
+struct FlatStreamReader {
     var numbers: ArraySlice<Int64>
     var strings: ArraySlice<Bytes>
 
     mutating func stream() throws -> WholeStream {
         try WholeStream(
-            last: id(), removed: id(), addedCount: count(),
-            entries: list { try WholeStream.Entry(id: $0.id(), fields: $0.list { try $0.string() }) }, groups: list { try $0.group() })
+            last: id(), removed: id(), addedCount: count(), entries: list { try $0.entry() }, groups: groups())
     }
+
+    mutating func entry() throws -> WholeStream.Entry { try WholeStream.Entry(id: id(), fields: list { try $0.string() }) }
+    mutating func groups() throws -> [WholeStream.Group] { try list { try $0.group() } }
 
     private mutating func group() throws -> WholeStream.Group {
         try WholeStream.Group(
@@ -101,8 +104,8 @@ private struct FlatStreamReader {
 
     private mutating func number() throws -> Int64 { try Self.next(&numbers) }
     private mutating func string() throws -> Bytes { try Self.next(&strings) }
-    private mutating func count() throws -> UInt64 { UInt64(clamping: try number()) }
-    private mutating func id() throws -> StreamID { try StreamID(UInt64(bitPattern: number()), UInt64(bitPattern: number())) }
+    mutating func count() throws -> UInt64 { UInt64(clamping: try number()) }
+    mutating func id() throws -> StreamID { try StreamID(UInt64(bitPattern: number()), UInt64(bitPattern: number())) }
 
     /// Each item takes at least one number or string, so that a wrong count fails soon.
     private mutating func list<Item>(_ item: (inout Self) throws -> Item) throws -> [Item] {

@@ -23,6 +23,7 @@ struct Count: ReadOperation {
     }
 
     var code: OperationCode { .collection(1) }
+    var hasShortAnswer: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
@@ -142,6 +143,7 @@ struct RandomMembers: ReadOperation {
 
     var code: OperationCode { .collection(3) }
     var isLinear: Bool { count >= -64 }
+    var isLong: Bool { count < -16_384 }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)

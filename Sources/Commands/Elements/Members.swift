@@ -14,16 +14,6 @@ enum MemberSubkey {
     static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
 }
 
-/// How sets and sorted sets are combined. The numbers are part of the log's format.
-enum SetOperation: Int64, Hashable, Sendable {
-    case union = 0
-    case intersection = 1
-    case difference = 2
-
-    /// As in `SINTER` and `ZINTERSTORE`.
-    var word: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
-}
-
 extension ReadableRows {
     /// Nil for each name that is not a member.
     func memberValues(_ members: [Bytes], of key: Key, _ kind: Collection.Kind) throws -> [Bytes?] {

@@ -76,6 +76,7 @@ struct RemoveMembers: WriteOperation {
     var variants: [RemoveMembers] { [RemoveMembers(kind: .hash), RemoveMembers(kind: .set), RemoveMembers(kind: .sortedSet)] }
     var name: String { kind == .hash ? "hash remove" : kind == .set ? "set remove" : "sorted set remove" }
     var onlyRemoves: Bool { true }
+    var changedHash: Key? { kind == .hash ? key : nil }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -101,4 +102,16 @@ struct RemoveMembers: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [kind == .hash ? .hash("hdel") : kind == .set ? .set("srem") : .sortedSet("zrem")] }
+}
+
+extension RemoveMembers: SlicedWrite {
+    var items: [Bytes] {
+        get { members }
+        set { members = newValue }
+    }
+    var itemWork: Int { kind == .sortedSet ? RankIndex.changeWork : Work.lookUp + Work.write }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
+    }
 }

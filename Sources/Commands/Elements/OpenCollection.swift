@@ -34,6 +34,19 @@ struct OpenCollection {
         isNew = true
     }
 
+    /// A collection that is built in several steps. The key keeps its value, which may be one of the sources, until `finishDraft`.
+    init(draft progress: WriteProgress, _ kind: Collection.Kind, for key: Key, in rows: inout some Rows) {
+        self.key = key
+        header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollection())
+        (isNew, isChanged) = (true, true)
+    }
+
+    /// Replaces the key's value and TTL.
+    func finishDraft(in rows: inout some Rows, expiry: Expiry = .never, slot: UInt64) throws {
+        _ = try rows.remove(key)
+        try finish(in: &rows, expiry: expiry, slot: slot)
+    }
+
     /// `old` is what stands there now; nil if nothing does.
     mutating func put(_ value: [UInt8], at subkey: [UInt8], insteadOf old: [UInt8]?, in rows: inout some Rows) throws {
         header.hash = header.hash &- (old.map { Element.checksum(subkey, $0) } ?? 0) &+ Element.checksum(subkey, value)
@@ -72,16 +85,6 @@ struct ElementRemoval {
 }
 
 extension ReadableRows {
-    /// For the first elements of the range, up to `limit`, which is at least 1.
-    func removals(in range: ElementRange, of collection: Collection, limit: Int = .max) throws -> [ElementRemoval] {
-        var removals: [ElementRemoval] = []
-        try forEachElement(in: range, of: collection, expected: min(limit, ElementPages.firstLimit)) {
-            removals.append(ElementRemoval($0))
-            return removals.count < limit
-        }
-        return removals
-    }
-
     /// Nil if the key does not exist. Throws `WrongKind` if it has another kind of value.
     func collection(of key: [UInt8], _ kind: Collection.Kind) throws -> Collection? {
         guard let found = try collection(of: key) else { return nil }

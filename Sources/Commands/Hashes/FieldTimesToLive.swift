@@ -33,6 +33,7 @@ struct HashExpire: WriteOperation {
     }
 
     var code: OperationCode { .collection(19) }
+    var changedHash: Key? { key }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -72,6 +73,7 @@ struct HashPersist: WriteOperation {
     }
 
     var code: OperationCode { .collection(20) }
+    var changedHash: Key? { key }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -112,6 +114,7 @@ struct HashGetAndExpire: WriteOperation {
     }
 
     var code: OperationCode { .collection(21) }
+    var changedHash: Key? { key }
     var mayAnswerManyElements: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -162,6 +165,7 @@ struct HashSetWithTTL: WriteOperation {
     }
 
     var code: OperationCode { keyCondition == .always ? .collection(22) : .collection(24, level: 3) }
+    var changedHash: Key? { key }
     var variants: [HashSetWithTTL] { [HashSetWithTTL(), HashSetWithTTL(keyCondition: .ifNoneExists)] }
     /// As the ledger's views have called it since release 0.2.0.
     var name: String { "hash set for time" }
@@ -230,5 +234,29 @@ struct HashTimes: ReadOperation {
                 guard let time = try rows.expiry(ofFieldAt: subkey, of: hash) else { return noTimeToLive }
                 return Int64(clamping: isInstant ? time : time - min(time, now))
             })
+    }
+}
+
+extension HashExpire: SlicedWrite {
+    var items: [Bytes] {
+        get { fields }
+        set { fields = newValue }
+    }
+    var itemWork: Int { OpenCollection.fieldExpiryWork }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
+    }
+}
+
+extension HashPersist: SlicedWrite {
+    var items: [Bytes] {
+        get { fields }
+        set { fields = newValue }
+    }
+    var itemWork: Int { OpenCollection.fieldExpiryWork }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
     }
 }

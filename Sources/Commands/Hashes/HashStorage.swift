@@ -38,6 +38,21 @@ extension Rows {
     /// Requires that the key has a hash, or does not exist.
     package mutating func removeDueFields(of key: Key, slot: UInt64) throws { try openExistingHash(key)?.finish(in: &self, slot: slot) }
 
+    /// Returns true if the step has room for all due fields. Otherwise it removes some. One always stays, so that the key keeps its row.
+    package mutating func leaveFewDueFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
+        guard var hash = try OpenCollection(existing: key, .hash, in: self), isDue(hash.header.details.first, at: time) else { return true }
+        let limit = min(progress.affordable(OpenCollection.fieldExpiryWork), Int(clamping: hash.header.count))
+        let due = try elements(in: FieldExpiry.through(time), of: hash.header, limit: limit + 1)
+        progress.room -= due.count * OpenCollection.fieldExpiryWork
+        guard due.count > limit else { return true }
+        for order in due.dropLast() {
+            let subkey = FieldExpiry.field(atOrder: order.subkey)
+            if let field = try wholeElement(subkey, of: hash.header) { try hash.removeField(field, from: &self) }
+        }
+        try hash.finish(in: &self, slot: slot)
+        return false
+    }
+
     /// Every change of a hash begins by removing its due fields.
     mutating func openHash(_ key: Key) throws -> OpenCollection { try removingDueFields(of: OpenCollection(key, .hash, in: self)) }
 
@@ -54,6 +69,9 @@ extension Rows {
 }
 
 extension OpenCollection {
+    /// What it costs to change a field together with its TTL.
+    static let fieldExpiryWork: Int = 4 * (Work.lookUp + Work.write)
+
     /// `old` is the value that the field has; nil for a new field. The field keeps its TTL.
     mutating func putField(_ value: Bytes, at field: Bytes, insteadOf old: Bytes?, in rows: inout some Rows) throws {
         if old == nil { header.count += 1 }

@@ -29,6 +29,7 @@ package struct HashSet: WriteOperation {
     }
 
     package var code: OperationCode { .collection(10) }
+    package var changedHash: Key? { key }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -67,6 +68,7 @@ struct HashTake: WriteOperation {
     }
 
     var code: OperationCode { .collection(14) }
+    var changedHash: Key? { key }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { true }
 
@@ -96,6 +98,8 @@ package struct HashIncrement: WriteOperation {
     ) { .write(HashIncrement(key: try $0.key(1), amount: try $0.integer(3), field: try $0.value(2)), .integer) }
 
     package var code: OperationCode { .collection(12) }
+    package var changedHash: Key? { key }
+    package var hasShortAnswer: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)
@@ -133,6 +137,7 @@ struct HashIncrementDecimal: WriteOperation {
     }
 
     var code: OperationCode { .collection(13) }
+    var changedHash: Key? { key }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)
@@ -172,4 +177,17 @@ extension Rows {
 extension Array {
     /// Leaves out a last item without a partner.
     var inPairs: some Sequence<(Element, Element)> { stride(from: 0, to: count - 1, by: 2).lazy.map { (self[$0], self[$0 + 1]) } }
+}
+
+extension HashSet: SlicedWrite {
+    var items: [Bytes] {
+        get { fieldsAndValues }
+        set { fieldsAndValues = newValue }
+    }
+    var itemWork: Int { (Work.lookUp + Work.write) / 2 }
+    var groupCount: Int { 2 }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
+    }
 }

@@ -25,6 +25,7 @@ package struct CountExisting: ReadOperation, SplitsByShard {
 
     package static var answersEachKey: Bool { false }
     package var code: OperationCode { .kind(3, level: 1) }
+    package var hasShortAnswer: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }
 

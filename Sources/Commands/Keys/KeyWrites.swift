@@ -19,7 +19,7 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     }
 
     package static var answersEachKey: Bool { false }
-    package var code: OperationCode { .kind(3, level: 1) }
+    package var code: OperationCode { .kind(3, level: 1, takesSteps: true) }
     package var onlyRemoves: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .write) }
@@ -32,7 +32,7 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     package func text(_ quoted: Quoting) -> String { "DEL " + quoted(keys) }
 }
 
-/// Deletes the shard's keys. For one database that costs as much as the shard has keys, unless the other databases have none.
+/// Deletes the shard's keys. For one database it goes through all keys in steps, unless the other databases have none.
 package struct Flush: WriteOperation {
     /// Nil for all.
     package var database: Database?
@@ -55,7 +55,7 @@ package struct Flush: WriteOperation {
         }
     }
 
-    package var code: OperationCode { .kind(database == nil ? 23 : 29) }
+    package var code: OperationCode { database == nil ? .kind(23) : .kind(29, takesSteps: true) }
     package var variants: [Flush] { [Flush(), Flush(database: .first)] }
     package var onlyRemoves: Bool { true }
     package var isFlush: Bool { true }
@@ -71,6 +71,24 @@ package struct Flush: WriteOperation {
         if let database { try rows.removeAll(in: database) } else { rows.removeAll() }
         return .done
     }
+
+    /// `count` is the id of the last row that it has looked at.
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard let database, rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
+        while rows.size(of: database) > 0 {
+            let page = try rows.keys(after: UInt64(progress.count), limit: min(progress.affordable(Self.removalWork), scanCountMax))
+            guard let last = page.last else { break }
+            for row in page where Database(of: row.key) == database {
+                _ = try rows.remove(row.key)
+                progress.room -= Self.removalWork
+            }
+            (progress.count, progress.room) = (Int(clamping: last.id), progress.room - page.count)
+            if progress.room <= 0 { return nil }
+        }
+        return .done
+    }
+
+    private static let removalWork: Int = Work.lookUp + Work.write
 
     // As in Redis, a flush has no events for its keys.
     package func events(for key: Key) -> [KeyEvent] { [] }
@@ -108,7 +126,7 @@ package struct CopyKey: WriteOperation {
         return .write(CopyKey(key: key, destination: destination, replaces: replaces), .oneOrZero)
     }
 
-    package var code: OperationCode { .kind(17) }
+    package var code: OperationCode { .kind(17, takesSteps: true) }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
@@ -124,7 +142,7 @@ package struct CopyKey: WriteOperation {
         case .string(let value): try rows.put(destination, value, expiry: state.expiry, slot: context.slot)
         case .collection(let collection):
             var copy = try OpenCollection(replacing: destination, collection.kind, in: &rows)
-            var pages = ElementPages(ElementRange(from: [0], to: [255]), of: collection)
+            var pages = ElementPages(Self.allElements, of: collection)
             while case let page = try pages.next(from: rows), !page.isEmpty {
                 for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
             }
@@ -134,6 +152,23 @@ package struct CopyKey: WriteOperation {
         }
         return .set(isApplied: true, previous: nil)
     }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard let state = try rows.state(of: key), state.kind != nil, try replaces || rows.state(of: destination) == nil,
+            let source = try rows.collection(of: key)
+        else { return try apply(to: &rows, in: context) }
+        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        var copy = OpenCollection(draft: progress, source.kind, for: destination, in: &rows)
+        let (page, isLast) = try progress.page(of: Self.allElements, source, in: rows, work: Work.write)
+        for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
+        (copy.header.count, copy.header.details) = (source.count, source.details)
+        progress.draft = copy.header
+        guard isLast else { return nil }
+        try copy.finishDraft(in: &rows, expiry: state.expiry, slot: context.slot)
+        return .set(isApplied: true, previous: nil)
+    }
+
+    private static let allElements: ElementRange = ElementRange(from: [0], to: [255])
 
     package func events(for key: Key) -> [KeyEvent] { [.generic("copy_to")] }
     package func text(_ quoted: Quoting) -> String { "COPY \(quoted(key)) \(quoted(destination))\(replaces ? " REPLACE" : "")" }
@@ -171,6 +206,7 @@ package struct RenameKey: WriteOperation {
     private static let moved: ReplyForm = ReplyForm { $0 == .failed(.noSuchKey) ? .integer(0) : ReplyForm.oneOrZero.reply(to: $0) }
 
     package var code: OperationCode { .kind(18) }
+    package var hasShortAnswer: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)
@@ -213,4 +249,16 @@ extension KeyState {
 
 extension RequestError {
     fileprivate static let sameKey: RequestError = RequestError("ERR source and destination objects are the same")
+}
+
+extension DeleteKeys: SlicedWrite {
+    var items: [Key] {
+        get { keys }
+        set { keys = newValue }
+    }
+    var itemWork: Int { Work.lookUp + Work.write }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
+    }
 }

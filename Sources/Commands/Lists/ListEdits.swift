@@ -27,11 +27,29 @@ struct ListSet: WriteOperation {
         return .done
     }
 
+    /// After insertions or removals in the middle, an index has to be counted from the nearer end. `count` elements have been passed.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard var list = try OpenCollection(existing: key, .list, in: rows), let index = list.header.indexes(index, index)?.lowerBound,
+            case let positions = ListPositions(list.header), !positions.areRegular(list.header.count)
+        else { return try apply(to: &rows, in: context) }
+        let (after, before) = (Int(clamping: list.header.count) - 1 - Int(index), Int(index))
+        var (passed, found) = (progress.count, Element?.none)
+        let isDone = try progress.scan(positions.range(from: after < before ? .right : .left), of: list.header, in: rows) {
+            if passed == min(before, after) { found = $0 } else { passed += 1 }
+            return found == nil
+        }
+        progress.count = passed
+        guard let found else { return isDone ? .failed(.indexOutOfRange) : nil }
+        try list.put(element, at: found.subkey, insteadOf: found.value, in: &rows)
+        try list.finish(in: &rows, slot: context.slot)
+        return .done
+    }
+
     func events(for key: Key) -> [KeyEvent] { [.list("lset")] }
 }
 
 /// Inserts an element beside the first one that equals the pivot. Returns the new length, or -1 without such a pivot.
-struct ListInsert: WriteOperation {
+struct ListInsert: SteppedWrite {
     var key: Key = []
     var side: ListEnd = .left
     var pivot: Bytes = []
@@ -55,36 +73,42 @@ struct ListInsert: WriteOperation {
         coder.string(&element)
     }
 
-    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+    /// Phase 0 looks for the pivot. `numbers` are the positions before it, of it and after it, or 0.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(0) }
-        var (before, found, after): (UInt64?, UInt64?, UInt64?)
-        try rows.forEachElement(in: ListPositions.all, of: list.header) { candidate in
-            let position = ListPositions.position(of: candidate)
-            if found != nil { after = position } else if candidate.value == pivot { found = position } else { before = position }
-            return after == nil
+        if progress.phase == 0 {
+            var found = progress.numbers.isEmpty ? [0, 0, 0] : progress.numbers
+            let isDone = try progress.scan(ListPositions(list.header).range(from: .left), of: list.header, in: rows) { candidate in
+                found[found[1] != 0 ? 2 : candidate.value == pivot ? 1 : 0] = ListPositions.position(of: candidate)
+                return found[2] == 0
+            }
+            progress.numbers = found
+            guard isDone else { return nil }
+            progress.phase = 1
         }
-        guard let found else { return .integer(-1) }
-        if let neighbour = side == .right ? after : before {
-            try insert(between: min(found, neighbour), max(found, neighbour), in: &list, &rows)
-        } else {
-            try list.push(element, at: side, in: &rows)
-        }
+        let (found, neighbour) = (progress.numbers[1], progress.numbers[side == .right ? 2 : 0])
+        guard found != 0 else { return .integer(-1) }
+        if neighbour == 0 { try list.push(element, at: side, in: &rows) }
+        let isDone = try neighbour == 0 || insert(between: min(found, neighbour), max(found, neighbour), &progress, in: &list, &rows)
         try list.finish(in: &rows, slot: context.slot)
-        return .integer(Int64(clamping: list.header.count))
+        return isDone ? .integer(Int64(clamping: list.header.count)) : nil
     }
 
-    private func insert(between lower: UInt64, _ upper: UInt64, in list: inout OpenCollection, _ rows: inout some Rows) throws {
+    /// Returns false if more steps are needed.
+    private func insert(
+        between lower: UInt64, _ upper: UInt64, _ progress: inout WriteProgress, in list: inout OpenCollection, _ rows: inout some Rows
+    ) throws -> Bool {
         var (lower, positions) = (lower, ListPositions(list.header))
         // After many insertions the gap is used up. Then all elements before it move one step to the left.
         if upper - lower < 2 {
-            var pages = ElementPages(ElementRange(from: ListPositions.all.lower, to: ListPositions.subkey(upper)), of: list.header)
-            while case let page = try pages.next(from: rows), !page.isEmpty {
-                for moved in page {
-                    let subkey = ListPositions.subkey(ListPositions.position(of: moved) &- ListPositions.step)
-                    try list.remove(moved, from: &rows)
-                    try list.put(moved.value, at: subkey, insteadOf: nil, in: &rows)
-                }
+            let before = ElementRange(from: ListPositions.all.lower, to: ListPositions.subkey(upper))
+            let (page, isLast) = try progress.page(of: before, list.header, in: rows, work: 2 * Work.write)
+            for moved in page {
+                let subkey = ListPositions.subkey(ListPositions.position(of: moved) &- ListPositions.step)
+                try list.remove(moved, from: &rows)
+                try list.put(moved.value, at: subkey, insteadOf: nil, in: &rows)
             }
+            guard isLast else { return false }
             positions.first &-= ListPositions.step
             lower &-= ListPositions.step
         }
@@ -93,13 +117,14 @@ struct ListInsert: WriteOperation {
         positions.inserted(position)
         list.header.count += 1
         list.header.details = positions.details
+        return true
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("linsert")] }
 }
 
 /// Removes elements that equal a value. Returns how many.
-struct ListRemove: WriteOperation {
+struct ListRemove: SteppedWrite {
     var key: Key = []
     /// A negative count removes from the end, and 0 removes all.
     var count: Int64 = 0
@@ -118,23 +143,27 @@ struct ListRemove: WriteOperation {
         coder.string(&element)
     }
 
-    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(0) }
+    /// `progress.count` elements have been removed.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(Int64(progress.count)) }
+        let (range, earlierCount) = (ListPositions(list.header).range(from: count < 0 ? .right : .left), progress.count)
         var found: [ElementRemoval] = []
-        try rows.forEachListElement(from: count < 0 ? .right : .left, of: list.header) {
+        // Any element may have to be removed.
+        let isDone = try progress.scan(range, of: list.header, in: rows, work: Work.write / 3, expected: ElementPages.firstLimit) {
             if $0.value == element { found.append(ElementRemoval($0)) }
-            return count == 0 || found.count < count.magnitude
+            return count == 0 || earlierCount + found.count < count.magnitude
         }
         try list.removeListElements(found, from: &rows)
         try list.finish(in: &rows, slot: context.slot)
-        return .integer(Int64(found.count))
+        progress.count += found.count
+        return isDone ? .integer(Int64(progress.count)) : nil
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("lrem")] }
 }
 
 /// Keeps only the elements from one index to another.
-struct ListTrim: WriteOperation {
+struct ListTrim: SteppedWrite {
     var key: Key = []
     var first: Int64 = 0
     var last: Int64 = 0
@@ -153,20 +182,26 @@ struct ListTrim: WriteOperation {
         coder.number(&last)
     }
 
-    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+    /// `numbers` say how many elements still have to go at each end.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .done }
-        guard let kept = list.header.indexes(first, last) else {
-            _ = try rows.remove(key)
-            return .done
+        if progress.numbers.isEmpty {
+            guard let kept = list.header.indexes(first, last) else {
+                _ = try rows.remove(key)
+                return .done
+            }
+            progress.numbers = [UInt64(kept.lowerBound), list.header.count - 1 - UInt64(kept.upperBound)]
         }
-        var removed: [ElementRemoval] = []
-        let afterCount = Int64(clamping: list.header.count) - 1 - kept.upperBound
-        for (count, end) in [(kept.lowerBound, ListEnd.left), (afterCount, .right)] where count > 0 {
-            removed += try rows.removals(in: ListPositions(list.header).range(from: end), of: list.header, limit: Int(count))
+        var (removed, isDone) = ([ElementRemoval](), true)
+        for (index, end) in [ListEnd.left, .right].enumerated() where isDone && progress.numbers[index] > 0 {
+            let range = ListPositions(list.header).range(from: end)
+            let found = try progress.removals(in: range, of: list.header, rows, limit: Int(clamping: progress.numbers[index]))
+            progress.numbers[index] -= UInt64(found.removals.count)
+            (removed, isDone) = (removed + found.removals, found.isLast)
         }
         try list.removeListElements(removed, from: &rows)
         try list.finish(in: &rows, slot: context.slot)
-        return .done
+        return isDone ? .done : nil
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("ltrim")] }

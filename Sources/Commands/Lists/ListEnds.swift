@@ -129,6 +129,24 @@ struct ListPop: WriteOperation {
         return Popped.nothing
     }
 
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        for (index, key) in keys.enumerated() where count > 1 {
+            guard var list = try OpenCollection(existing: key, .list, in: rows) else { continue }
+            if progress.isShortPop(count, from: list.header, work: 1 + Work.write) { break }
+            let range = ListPositions(list.header).range(from: end)
+            if !progress.isRemoving {
+                guard try progress.readPopped(range, of: list.header, in: rows, valueCount: Int(count), { [$0.value] }) else { return nil }
+                guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
+            }
+            let (removals, isLast) = try progress.removals(in: range, of: list.header, rows, limit: progress.strings.count - progress.count)
+            try list.removeListElements(removals, from: &rows)
+            try list.finish(in: &rows, slot: context.slot)
+            progress.count += removals.count
+            return isLast ? Popped(keyIndex: index, values: progress.strings).outcome : nil
+        }
+        return try apply(to: &rows, in: context)
+    }
+
     func events(for key: Key) -> [KeyEvent] { [end.popEvent] }
 
     func undoing(_ outcome: Outcome) -> (any WriteOperation)? {
@@ -194,4 +212,18 @@ struct ListMove: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { (key == source ? [from.popEvent] : []) + (key == destination ? [to.pushEvent] : []) }
+}
+
+extension ListPush: SlicedWrite {
+    var items: [Bytes] {
+        get { elements }
+        set { elements = newValue }
+    }
+    var itemWork: Int { Work.write }
+
+    func joined(_ outcomes: [Outcome]) -> Outcome { outcomes[outcomes.count - 1] }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
+    }
 }

@@ -89,6 +89,20 @@ struct SetCombineInto: WriteOperation {
         return .integer(Int64(subkeys.count))
     }
 
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        let sets = try sources.map { try rows.collection(of: $0, .set) }
+        var draft = OpenCollection(draft: progress, .set, for: destination, in: &rows)
+        let isDone = try operation.scanSources(sets, &progress, in: &rows) { member, index, rows in
+            guard try operation.includes(member.subkey, of: sets, at: index, in: rows) else { return }
+            try draft.addMember(MemberSubkey.member(member.subkey), in: &rows)
+        }
+        progress.draft = draft.header
+        guard isDone else { return nil }
+        try draft.finishDraft(in: &rows, slot: context.slot)
+        return .count(draft.header.count)
+    }
+
     func events(for key: Key) -> [KeyEvent] { [.set("s\(operation.word)store")] }
 }
 
@@ -98,27 +112,12 @@ extension SetOperation {
     /// Calls `body` once with the subkey of each member of the result, until it returns false.
     fileprivate func forEachMember(of keys: [Key], in rows: some ReadableRows, _ body: (Bytes) -> Bool) throws {
         let sets = try keys.map { try rows.collection(of: $0, .set) }
-        switch self {
-        case .union:
-            var seen: Set<Bytes> = []
-            var isWanted = true
-            for case let set? in sets where isWanted {
-                try rows.forEachElement(in: MemberSubkey.all, of: set) { element in
-                    if sets.count == 1 || seen.insert(element.subkey).inserted { isWanted = body(element.subkey) }
-                    return isWanted
-                }
-            }
-        case .intersection:
-            let existing = sets.compactMap(\.self).sorted { $0.count < $1.count }
-            guard existing.count == sets.count, let smallest = existing.first else { return }
-            try rows.forEachElement(in: MemberSubkey.all, of: smallest) { element in
-                try existing.dropFirst().contains { try rows.element(element.subkey, of: $0) == nil } || body(element.subkey)
-            }
-        case .difference:
-            guard case let first?? = sets.first else { return }
-            let others = sets.dropFirst().compactMap(\.self)
-            try rows.forEachElement(in: MemberSubkey.all, of: first) { element in
-                try others.contains { try rows.element(element.subkey, of: $0) != nil } || body(element.subkey)
+        var (seen, isWanted) = (Set<Bytes>(), true)
+        for (index, set) in scanned(of: sets) where isWanted {
+            try rows.forEachElement(in: MemberSubkey.all, of: set) { element in
+                let isNew = self != .union || sets.count == 1 || seen.insert(element.subkey).inserted
+                if isNew, try includes(element.subkey, of: sets, at: index, in: rows) { isWanted = body(element.subkey) }
+                return isWanted
             }
         }
     }

@@ -89,6 +89,28 @@ struct SetPop: WriteOperation {
         return isSingle ? .value(members.first) : .values(members)
     }
 
+    /// A long pop takes the members from a random hash on (phase 0), and then those from the beginning (phase 1).
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        let work = Work.lookUp + Work.write
+        guard !isSingle, let set = try rows.collection(of: key, .set), !progress.isShortPop(count, from: set, work: 3 * work) else {
+            return try apply(to: &rows, in: context)
+        }
+        let start = MemberSubkey.from(seed)
+        let ranges = [ElementRange(from: start, to: MemberSubkey.all.upper), ElementRange(from: MemberSubkey.all.lower, to: start)]
+        while progress.phase < ranges.count {
+            let isRead = try progress.readPopped(ranges[progress.phase], of: set, in: rows, valueCount: Int(count)) {
+                [MemberSubkey.member($0.subkey)]
+            }
+            guard isRead else { return nil }
+            progress.phase += 1
+        }
+        guard progress.isRemoving || progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
+        let members = Array(progress.strings[progress.count...].prefix(progress.affordable(work)))
+        _ = try RemoveMembers(key: key, kind: .set, members: members).apply(to: &rows, in: context)
+        (progress.count, progress.room) = (progress.count + members.count, progress.room - members.count * work)
+        return progress.count < progress.strings.count ? nil : .values(progress.strings)
+    }
+
     func events(for key: Key) -> [KeyEvent] { [.set("spop")] }
 }
 
@@ -139,5 +161,17 @@ struct SetAll: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         try SetCombine(keys: [key], operation: .union).answer(from: rows, in: context)
+    }
+}
+
+extension SetAdd: SlicedWrite {
+    var items: [Bytes] {
+        get { members }
+        set { members = newValue }
+    }
+    var itemWork: Int { Work.lookUp + Work.write }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
     }
 }

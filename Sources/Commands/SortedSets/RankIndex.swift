@@ -12,6 +12,8 @@ enum RankIndex {
     private static let boundaryTag: UInt8 = 3
     private static let bitsPerLevel = 6
     private static let levelMax = 8
+    /// What it costs to add or remove one member by itself.
+    static let changeWork: Int = 3 * Work.lookUp + 4 * Work.write
 
     static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order) + member }
     static func member(_ entry: Bytes) -> Bytes { Bytes(entry.dropFirst(8)) }
@@ -69,6 +71,35 @@ enum RankIndex {
         }
         if level > height { open.header.details = [UInt64(level)] }
         try open.put(score.text, at: [entryTag] + entry, insteadOf: nil, in: &rows)
+    }
+
+    /// For a set that gets its boundaries afterwards.
+    static func addEntry(_ score: Score, _ member: Bytes, to open: inout OpenCollection, _ rows: inout some Rows) throws {
+        try open.put(score.text, at: Bytes(tag: entryTag, ordered: score.order, member), insteadOf: nil, in: &rows)
+    }
+
+    /// Goes through the entries in their order. Returns false if more steps are needed. For each level, `strings` has the last boundary so
+    /// far, and `numbers` the members from there on.
+    static func addBoundaries(to open: inout OpenCollection, _ progress: inout WriteProgress, _ rows: inout some Rows) throws -> Bool {
+        let (page, isLast) = try progress.page(of: subkeys(from: [], to: nil), open.header, in: rows, work: 1)
+        var starts = progress.strings.isEmpty ? Array(repeating: [], count: levelMax) : progress.strings
+        var counts = progress.numbers.isEmpty ? Array(repeating: 0, count: levelMax) : progress.numbers
+        func close(_ index: Int) throws {
+            try open.put(Bytes(ordered: counts[index]), at: boundary(index + 1, starts[index]), insteadOf: nil, in: &rows)
+        }
+        for entry in page.lazy.map({ entry(at: $0.subkey) }) {
+            for index in 0..<level(of: entry) {
+                try close(index)
+                (starts[index], counts[index]) = (entry, 0)
+            }
+            for index in counts.indices { counts[index] += 1 }
+        }
+        (progress.strings, progress.numbers) = (starts, counts)
+        guard isLast else { return false }
+        let height = starts.count { !$0.isEmpty }
+        for index in 0..<height { try close(index) }
+        if height > 0 { open.header.details = [UInt64(height)] }
+        return true
     }
 
     static func remove(_ score: Score, _ member: Bytes, from open: inout OpenCollection, _ rows: inout some Rows) throws {

@@ -39,49 +39,46 @@ struct SortedSetCombination: Equatable, Sendable {
         coder.require(weights.isEmpty || weights.count == keys.count, "the weights")
     }
 
-    func scores(in rows: some ReadableRows) throws -> [Bytes: Double] {
-        let sources = try keys.map { key -> Collection? in
+    fileprivate func sources(in rows: some ReadableRows) throws -> [Collection?] {
+        try keys.map { key in
             guard let source = try rows.collection(of: key) else { return nil }
             guard source.kind == .sortedSet || source.kind == .set else { throw WrongKind() }
             return source
         }
-        func weighted(_ value: Bytes, _ index: Int) -> Double {
-            // A member of a set has the score 1.
-            let score = (sources[index]?.kind == .set ? 1 : Score(bytes: value).number) * (weights.isEmpty ? 1 : weights[index].number)
-            return score.isNaN ? 0 : score
-        }
+    }
+
+    func scores(in rows: some ReadableRows) throws -> [Bytes: Double] {
+        let sources = try sources(in: rows)
         var scores: [Bytes: Double] = [:]
-        switch operation {
-        case .union:
-            for case (let index, let source?) in sources.enumerated() {
-                try rows.forEachElement(in: MemberSubkey.all, of: source) { element in
-                    let (member, score) = (MemberSubkey.member(element.subkey), weighted(element.value, index))
-                    scores[member] = scores[member].map { aggregate.combine($0, score) } ?? score
-                    return true
-                }
-            }
-        case .intersection:
-            let existing = sources.compactMap(\.self)
-            guard existing.count == sources.count, let smallest = existing.min(by: { $0.count < $1.count }) else { break }
-            try rows.forEachElement(in: MemberSubkey.all, of: smallest) { element in
-                var score: Double?
-                for (index, source) in existing.enumerated() {
-                    guard let value = try rows.element(element.subkey, of: source) else { return true }
-                    let own = weighted(value, index)
-                    score = score.map { aggregate.combine($0, own) } ?? own
-                }
-                scores[MemberSubkey.member(element.subkey)] = score
-                return true
-            }
-        case .difference:
-            guard let first = sources.first, let first else { break }
-            try rows.forEachElement(in: MemberSubkey.all, of: first) { element in
-                for case let source? in sources.dropFirst() where try rows.element(element.subkey, of: source) != nil { return true }
-                scores[MemberSubkey.member(element.subkey)] = weighted(element.value, 0)
+        for (index, source) in operation.scanned(of: sources) {
+            try rows.forEachElement(in: MemberSubkey.all, of: source) { element in
+                let member = MemberSubkey.member(element.subkey)
+                scores[member] = try score(of: element, at: index, after: scores[member], sources, in: rows)
                 return true
             }
         }
         return scores
+    }
+
+    /// For a member of the scanned source at `index`, to which the scanned sources before have given `earlier`. Nil if the result lacks it.
+    fileprivate func score(
+        of member: Element, at index: Int, after earlier: Double?, _ sources: [Collection?], in rows: some ReadableRows
+    ) throws -> Double? {
+        func adding(_ value: Bytes, _ index: Int, to earlier: Double?) -> Double {
+            // A member of a set has the score 1.
+            let product = (sources[index]?.kind == .set ? 1 : Score(bytes: value).number) * (weights.isEmpty ? 1 : weights[index].number)
+            let score = product.isNaN ? 0 : product
+            return earlier.map { aggregate.combine($0, score) } ?? score
+        }
+        guard operation == .intersection else {
+            return try operation.includes(member.subkey, of: sources, at: index, in: rows) ? adding(member.value, index, to: earlier) : nil
+        }
+        var score: Double?
+        for case (let other, let source?) in sources.enumerated() {
+            guard let value = other == index ? member.value : try rows.element(member.subkey, of: source) else { return nil }
+            score = adding(value, other, to: score)
+        }
+        return score
     }
 }
 
@@ -164,6 +161,18 @@ struct SortedSetStoreCombined: WriteOperation {
         let scores = try combination.scores(in: rows).sorted { $0.key.precedes($1.key) }
         return try rows.storeSortedSet(
             scores.map { ScoredMember(member: $0.key, score: Score($0.value)) }, at: destination, slot: context.slot)
+    }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        let sources = try combination.sources(in: rows)
+        return try SortedSetDraft.proceed(&progress, for: destination, on: &rows, slot: context.slot) { draft, progress, rows in
+            try combination.operation.scanSources(sources, &progress, in: &rows) { member, index, rows in
+                let old = try rows.element(member.subkey, of: draft.set.header).map(Score.init(bytes:))
+                guard let score = try combination.score(of: member, at: index, after: old?.number, sources, in: rows) else { return }
+                try draft.put(Score(score), at: member.subkey, insteadOf: old, in: &rows)
+            }
+        }
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet("z\(combination.operation.word)store")] }

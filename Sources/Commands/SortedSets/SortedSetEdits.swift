@@ -67,6 +67,7 @@ package struct SortedSetAdd: WriteOperation {
     }
 
     package var code: OperationCode { .collection(50) }
+    package var hasShortAnswer: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, options.contains(.increments) ? .readWrite : .write)
@@ -193,6 +194,27 @@ struct SortedSetPop: WriteOperation {
         return Popped.nothing
     }
 
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        for (index, key) in keys.enumerated() where count > 1 {
+            guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { continue }
+            if progress.isShortPop(count, from: set.header, work: RankIndex.changeWork) { break }
+            if !progress.isRemoving {
+                let all = RankIndex.subkeys(from: [], to: nil, isReversed: takesHighest)
+                let isRead = try progress.readPopped(all, of: set.header, in: rows, valueCount: 2 * Int(min(count, .max / 2))) {
+                    [RankIndex.member(at: $0.subkey), RankIndex.score(at: $0.subkey).text]
+                }
+                guard isRead else { return nil }
+                guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
+            }
+            let limit = min(progress.strings.count / 2 - progress.count, progress.affordable(ScoredRun.work))
+            try set.remove(ScoredRun(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
+            try set.finish(in: &rows, slot: context.slot)
+            (progress.count, progress.room) = (progress.count + limit, progress.room - limit * ScoredRun.work)
+            return progress.count < progress.strings.count / 2 ? nil : Popped(keyIndex: index, values: progress.strings).outcome
+        }
+        return try apply(to: &rows, in: context)
+    }
+
     func events(for key: Key) -> [KeyEvent] { [.sortedSet(takesHighest ? "zpopmax" : "zpopmin")] }
 
     func undoing(_ outcome: Outcome) -> (any WriteOperation)? {
@@ -203,7 +225,7 @@ struct SortedSetPop: WriteOperation {
 }
 
 /// Returns how many members it has removed.
-struct SortedSetRemoveRange: WriteOperation {
+struct SortedSetRemoveRange: SteppedWrite {
     var key: Key = []
     var range: SortedSetRange = SortedSetRange()
 
@@ -232,17 +254,41 @@ struct SortedSetRemoveRange: WriteOperation {
         range.operands(&coder)
     }
 
-    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(0) }
-        let run = try ScoredRun(range, of: set.header, in: rows)
-        if run.members.count == set.header.count {
-            _ = try rows.remove(key)
-        } else {
-            try set.remove(run, from: &rows)
-            try set.finish(in: &rows, slot: context.slot)
+    /// If one step is not enough, `numbers` are the range's first rank and its size. `count` members have been removed.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(Int64(progress.count)) }
+        var (rest, limit) = (range, progress.affordable(ScoredRun.work))
+        if let first = progress.numbers.first.map({ Int64(clamping: $0) }) {
+            (rest, limit) = (SortedSetRange(bounds: .ranks(first, -1)), min(limit, Int(clamping: progress.numbers[1]) - progress.count))
         }
-        return .integer(Int64(run.members.count))
+        let run = try ScoredRun(rest, of: set.header, in: rows, limit: limit)
+        if progress.numbers.isEmpty, run.members.count == limit {
+            let ranks = try rows.ranks(of: range, in: set.header)
+            progress.numbers = [UInt64(ranks.lowerBound), UInt64(ranks.count)]
+        }
+        let total = progress.numbers.last ?? UInt64(run.members.count)
+        if progress.count == 0, total == set.header.count {
+            _ = try rows.remove(key)
+            return .count(total)
+        }
+        try set.remove(run, from: &rows)
+        try set.finish(in: &rows, slot: context.slot)
+        (progress.count, progress.room) = (progress.count + run.members.count, progress.room - run.members.count * ScoredRun.work)
+        return progress.count < total && !run.members.isEmpty ? nil : .integer(Int64(progress.count))
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet(Self.name(range.order))] }
+}
+
+extension SortedSetAdd: SlicedWrite {
+    var items: [ScoredMember] {
+        get { members }
+        set { members = newValue }
+    }
+    var itemWork: Int { RankIndex.changeWork }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        // An increment can fail, and then the rest must not happen.
+        try options.contains(.increments) ? apply(to: &rows, in: context) : proceedInSlices(&progress, on: &rows, in: context)
+    }
 }

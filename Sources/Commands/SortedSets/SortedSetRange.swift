@@ -164,24 +164,36 @@ extension ReadableRows {
         try forEachElement(in: range, of: set) { try body(RankIndex.entry(at: $0.subkey)) }
     }
 
-    /// The same with the element of each entry.
-    func forEachElement(in range: SortedSetRange, of set: Collection, _ body: (Element) throws -> Bool) throws {
-        guard range.offset >= 0, range.count != 0, var (subkeys, rest) = try range.subkeys(in: set, self) else { return }
-        if range.count > 0 { rest = min(rest, range.count) }
-        var skipped = range.offset
-        if skipped > SortedSetRange.skippedOneByOneMax, range.order != .rank {
-            // The rank index finds the first member after the offset.
-            let start = RankIndex.entry(at: subkeys.isReversed ? subkeys.upper : subkeys.lower)
-            let rank = Int64(clamping: try RankIndex.rank(of: start, in: set, self))
-            let (target, isBeyond) = subkeys.isReversed ? (rank - 1 - skipped, false) : rank.addingReportingOverflow(skipped)
-            guard target >= 0, !isBeyond, let entry = try RankIndex.entry(at: UInt64(target), in: set, self) else { return }
-            if subkeys.isReversed {
-                subkeys.upper = RankIndex.subkeys(from: entry + [0], to: nil).lower
-            } else {
-                subkeys.lower = RankIndex.subkeys(from: entry, to: nil).lower
-            }
-            skipped = 0
+    /// The subkeys of the range, of which the first `skipped` and those after a further `count` do not belong to it. Nil if it is empty.
+    func run(of range: SortedSetRange, in set: Collection) throws -> (subkeys: ElementRange, skipped: Int64, count: Int64)? {
+        guard range.offset >= 0, range.count != 0, var (subkeys, count) = try range.subkeys(in: set, self) else { return nil }
+        if range.count > 0 { count = min(count, range.count) }
+        guard range.offset > SortedSetRange.skippedOneByOneMax, range.order != .rank else { return (subkeys, range.offset, count) }
+        // The rank index finds the first member after the offset.
+        let start = RankIndex.entry(at: subkeys.isReversed ? subkeys.upper : subkeys.lower)
+        let rank = Int64(clamping: try RankIndex.rank(of: start, in: set, self))
+        let (target, isBeyond) = subkeys.isReversed ? (rank - 1 - range.offset, false) : rank.addingReportingOverflow(range.offset)
+        guard target >= 0, !isBeyond, let entry = try RankIndex.entry(at: UInt64(target), in: set, self) else { return nil }
+        if subkeys.isReversed {
+            subkeys.upper = RankIndex.subkeys(from: entry + [0], to: nil).lower
+        } else {
+            subkeys.lower = RankIndex.subkeys(from: entry, to: nil).lower
         }
+        return (subkeys, 0, count)
+    }
+
+    /// The ranks of the range's members, for a range without offset and count.
+    func ranks(of range: SortedSetRange, in set: Collection) throws -> Range<Int64> {
+        guard let (subkeys, limit) = try range.subkeys(in: set, self) else { return 0..<0 }
+        let lower = Int64(clamping: try RankIndex.rank(of: RankIndex.entry(at: subkeys.lower), in: set, self))
+        let isOpen = subkeys.upper == RankIndex.subkeys(from: [], to: nil).upper
+        let upper = Int64(clamping: isOpen ? set.count : try RankIndex.rank(of: RankIndex.entry(at: subkeys.upper), in: set, self))
+        return lower..<lower + min(max(upper - lower, 0), limit)
+    }
+
+    /// Calls `body` with the element of each member's entry, until it returns false.
+    func forEachElement(in range: SortedSetRange, of set: Collection, _ body: (Element) throws -> Bool) throws {
+        guard case (let subkeys, var skipped, var rest)? = try run(of: range, in: set) else { return }
         let expected = min(rest, Int64(ElementPages.firstLimit)) + min(skipped, SortedSetRange.skippedOneByOneMax)
         try forEachElement(in: subkeys, of: set, expected: Int(expected)) { element in
             guard skipped == 0 else {

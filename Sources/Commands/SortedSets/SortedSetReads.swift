@@ -68,13 +68,7 @@ struct SortedSetCount: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        guard let set = try rows.collection(of: key, .sortedSet), let subkeys = try range.subkeys(in: set, rows)?.range else {
-            return .integer(0)
-        }
-        let lower = try RankIndex.rank(of: RankIndex.entry(at: subkeys.lower), in: set, rows)
-        let isOpen = subkeys.upper == RankIndex.subkeys(from: [], to: nil).upper
-        let upper = isOpen ? set.count : try RankIndex.rank(of: RankIndex.entry(at: subkeys.upper), in: set, rows)
-        return .integer(Int64(clamping: upper) - Int64(clamping: lower))
+        .integer(Int64(try rows.collection(of: key, .sortedSet).map { try rows.ranks(of: range, in: $0).count } ?? 0))
     }
 }
 
@@ -152,6 +146,23 @@ struct SortedSetStoreRange: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let members = try rows.collection(of: source, .sortedSet).flatMap { try rows.scoredMembers(in: range, of: $0, bytesMax: .max) }
         return try rows.storeSortedSet(members ?? [], at: destination, slot: context.slot)
+    }
+
+    /// `count` entries of the source have been passed.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        let set = try rows.collection(of: source, .sortedSet)
+        return try SortedSetDraft.proceed(&progress, for: destination, on: &rows, slot: context.slot) { draft, progress, rows in
+            guard let set, let run = try rows.run(of: range, in: set) else { return true }
+            let limit = Int(min(run.count, .max - run.skipped) + run.skipped) - progress.count
+            let (page, isLast) = try progress.page(of: run.subkeys, set, in: rows, work: Work.write, limit: limit)
+            for entry in page.dropFirst(max(Int(run.skipped) - progress.count, 0)) {
+                let member = MemberSubkey.of(RankIndex.member(at: entry.subkey))
+                try draft.put(RankIndex.score(at: entry.subkey), at: member, insteadOf: nil, in: &rows)
+            }
+            progress.count += page.count
+            return isLast
+        }
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet("zrangestore")] }

@@ -11,13 +11,17 @@ struct ScoredRun {
     private(set) var entries: [ElementRemoval] = []
     private(set) var members: [ElementRemoval] = []
 
-    init(_ range: SortedSetRange, of set: Collection, in rows: some ReadableRows) throws {
+    /// What the removal of one member costs.
+    static let work: Int = 2 + 2 * Work.write
+
+    /// It has the first `limit` members, which is at least 1.
+    init(_ range: SortedSetRange, of set: Collection, in rows: some ReadableRows, limit: Int = .max) throws {
         try rows.forEachElement(in: range, of: set) { entry in
             // Both zeros have the same subkey. The entry's text tells them apart.
             let score = entry.value == Self.negativeZero.text ? Self.negativeZero.score : RankIndex.score(at: entry.subkey)
             entries.append(ElementRemoval(entry))
             members.append(ElementRemoval(Element(subkey: MemberSubkey.of(RankIndex.member(at: entry.subkey)), value: score.bytes)))
-            return true
+            return entries.count < limit
         }
         if range.isReversed { entries.reverse() }
     }

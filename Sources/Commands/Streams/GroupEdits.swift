@@ -99,6 +99,12 @@ struct GroupRemove: WriteOperation {
         return .integer(1)
     }
 
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        var open = try OpenGroup(group, at: key, in: rows)
+        guard try open?.leaveFewPending(of: nil, &progress, in: &rows, slot: context.slot) ?? true else { return nil }
+        return try apply(to: &rows, in: context)
+    }
+
     func events(for key: Key) -> [KeyEvent] { [.stream("xgroup-destroy")] }
 }
 
@@ -144,6 +150,13 @@ struct ConsumerChange: WriteOperation {
         }
         try open.stream.finish(in: &rows, slot: context.slot)
         return .count(count)
+    }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        var open = removes ? try OpenGroup(group, at: key, in: rows) : nil
+        guard try open?.leaveFewPending(of: consumer, &progress, in: &rows, slot: context.slot) ?? true else { return nil }
+        let outcome = try apply(to: &rows, in: context)
+        return if case .integer(let count) = outcome { .integer(count + Int64(progress.count)) } else { outcome }
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream(removes ? "xgroup-delconsumer" : "xgroup-createconsumer")] }

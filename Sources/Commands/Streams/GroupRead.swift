@@ -56,6 +56,30 @@ package struct GroupRead: WriteOperation {
         return .items(answer)
     }
 
+    /// New entries of one stream are delivered in steps. `outcomes` are those so far, and `count` is their size.
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard keys.count == 1, !readsPending, var open = try OpenGroup(group, at: keys[0], in: rows),
+            progress.count > 0
+                || min(count ?? .max, Int64(clamping: open.stream.header.count)) > progress.affordable(OpenGroup.pendingWork),
+            let first = open.state.last.next
+        else { return try apply(to: &rows, in: context) }
+        let (bytesMax, wanted) = (min(Outcome.bytesMax, context.answerBytesMax) / 2, (count ?? .max) - Int64(progress.outcomes.count))
+        var (taken, byteCount) = (Int64(0), progress.count)
+        let isLast = try progress.scan(StreamSubkey.entries(first, .last), of: open.stream.header, in: rows, work: OpenGroup.pendingWork) {
+            // Earlier steps can't be undone if the answer turns out too large.
+            guard byteCount + $0.streamEntryByteCount < bytesMax else { return false }
+            (taken, byteCount) = (taken + 1, byteCount + $0.streamEntryByteCount)
+            return taken < wanted
+        }
+        if isLast, progress.count == 0 { return try apply(to: &rows, in: context) }
+        var slice = self
+        slice.count = taken
+        if taken > 0 { progress.outcomes += try slice.deliverNew(&open, &rows, in: context) }
+        try open.stream.finish(in: &rows, slot: context.slot)
+        (progress.count, progress.cursor) = (byteCount, nil)
+        return isLast ? .items([.entries(progress.outcomes, ofStreamAt: 0)]) : nil
+    }
+
     private func deliverNew(_ open: inout OpenGroup, _ rows: inout some Rows, in context: OperationContext) throws -> [Outcome] {
         var entries: [Element] = []
         var byteCount = 0
@@ -216,5 +240,17 @@ struct GroupPending: ReadOperation {
         let consumers = try rows.consumers(of: group, in: stream).filter { $0.state.pendingCount > 0 }
             .map { Outcome.values([$0.name, Bytes(numbers: [$0.state.pendingCount])]) }
         return .items([.count(state.pendingCount)] + ends + [consumers.isEmpty ? .nullArray : .items(consumers)])
+    }
+}
+
+extension GroupAcknowledge: SlicedWrite {
+    var items: [StreamID] {
+        get { ids }
+        set { ids = newValue }
+    }
+    var itemWork: Int { OpenGroup.pendingWork }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
     }
 }

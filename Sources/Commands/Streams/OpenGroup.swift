@@ -8,6 +8,9 @@ struct OpenGroup {
     /// What the group's element holds; nil until a new group is saved.
     private var stored: Bytes?
 
+    /// What it costs to add or remove a pending entry.
+    static let pendingWork: Int = 3 * (Work.lookUp + Work.write)
+
     /// Nil if the stream or the group does not exist.
     init?(_ name: Bytes, of stream: OpenCollection?, in rows: some ReadableRows) throws {
         guard let stream, let stored = try rows.element(StreamSubkey.group(name), of: stream.header) else { return nil }
@@ -61,6 +64,23 @@ struct OpenGroup {
         try stream.remove(stored, from: &rows)
         state.pendingCount = state.pendingCount.reduced(by: count)
         return count
+    }
+
+    /// Returns true if the step has room to remove all pending entries of the group, or of one consumer. Otherwise it removes some, and
+    /// counts them in `progress`.
+    mutating func leaveFewPending(of consumer: Bytes?, _ progress: inout WriteProgress, in rows: inout some Rows, slot: UInt64) throws
+        -> Bool
+    {
+        let limit = progress.affordable(Self.pendingWork)
+        let page = try rows.elements(in: StreamSubkey.pending(of: name, consumer), of: stream.header, limit: limit + 1)
+        progress.room -= page.count * Self.pendingWork
+        guard page.count > limit else { return true }
+        for element in page.dropLast() { try removePending(element.streamID, from: &rows) }
+        state.pendingCount = state.pendingCount.reduced(by: UInt64(limit))
+        progress.count += limit
+        try save(in: &rows)
+        try stream.finish(in: &rows, slot: slot)
+        return false
     }
 
     /// The caller counts the entry for the group and for the consumer.

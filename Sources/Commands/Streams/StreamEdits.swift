@@ -2,7 +2,7 @@ import RESP
 import Rows
 
 /// Adds an entry, and returns its ID.
-struct StreamAdd: WriteOperation {
+struct StreamAdd: SteppedWrite {
     /// How much of the ID the client has given. The numbers are part of the log's format.
     enum GivenPart: Int64 {
         case nothing = 0
@@ -57,21 +57,25 @@ struct StreamAdd: WriteOperation {
         coder.strings(&fields)
     }
 
-    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+    /// From phase 1 on it only trims.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         if onlyIfExists, try rows.collection(of: key, .stream) == nil { return .value(nil) }
         var stream = try OpenCollection(key, .stream, in: rows)
         var state = stream.header.streamState
-        guard let id = newID(after: state.last, at: rows.time) else {
-            return .failed(state.last == .last ? .streamFull : .streamIDTooSmall)
+        if progress.phase == 0 {
+            guard let id = newID(after: state.last, at: rows.time) else {
+                return .failed(state.last == .last ? .streamFull : .streamIDTooSmall)
+            }
+            try stream.put(StreamFields.bytes(fields), at: StreamSubkey.entry(id), insteadOf: nil, in: &rows)
+            state.last = id
+            state.addedCount += 1
+            stream.header.streamState = state
+            stream.header.count += 1
+            progress.phase = 1
         }
-        try stream.put(StreamFields.bytes(fields), at: StreamSubkey.entry(id), insteadOf: nil, in: &rows)
-        state.last = id
-        state.addedCount += 1
-        stream.header.streamState = state
-        stream.header.count += 1
-        _ = try trimming.trim(&stream, in: &rows)
+        let isDone = try trimming.trim(&stream, &progress, in: &rows)
         try stream.finish(in: &rows, slot: context.slot)
-        return .value(id.text)
+        return isDone ? .value(state.last.text) : nil
     }
 
     private func newID(after last: StreamID, at time: UInt64) -> StreamID? {
@@ -175,4 +179,16 @@ struct StreamSetID: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xsetid")] }
+}
+
+extension StreamRemove: SlicedWrite {
+    var items: [StreamID] {
+        get { ids }
+        set { ids = newValue }
+    }
+    var itemWork: Int { Work.lookUp + Work.write }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context)
+    }
 }

@@ -62,7 +62,7 @@ extension Element {
     var streamEntry: Outcome { .items([.value(streamID.text), .values(StreamFields.fields(value))]) }
 
     /// What an entry counts towards the size of an answer.
-    var streamEntryByteCount: Int { value.count + 64 }
+    var streamEntryByteCount: Int { BoundedAnswer.byteCount(of: value.count) + 48 }
 }
 
 /// The value of an entry: its fields and values. Each begins with its length and a colon, so that people can read it.

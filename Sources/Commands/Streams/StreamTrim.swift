@@ -2,7 +2,7 @@ import RESP
 import Rows
 
 /// Removes the oldest entries. Returns how many.
-struct StreamTrim: WriteOperation {
+struct StreamTrim: SteppedWrite {
     var key: Key = []
     var trimming: StreamTrimming = StreamTrimming()
 
@@ -23,11 +23,11 @@ struct StreamTrim: WriteOperation {
         trimming.operands(&coder)
     }
 
-    func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .integer(0) }
-        let count = try trimming.trim(&stream, in: &rows)
+        let isDone = try trimming.trim(&stream, &progress, in: &rows)
         try stream.finish(in: &rows, slot: context.slot)
-        return .integer(Int64(count))
+        return isDone ? .integer(Int64(progress.count)) : nil
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xtrim")] }
@@ -65,27 +65,28 @@ struct StreamTrimming: Equatable {
         coder.flag(&isInBlocks)
     }
 
-    /// Returns how many entries it has removed.
-    func trim(_ stream: inout OpenCollection, in rows: inout some Rows) throws -> Int {
+    /// Returns false if more steps are needed. `progress.count` is how many entries it has removed.
+    func trim(_ stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
         let (range, countMax): (ElementRange, Int)
+        let allowed = limit > 0 ? Int(clamping: limit) - progress.count : .max
         switch rule {
-        case .keepAll: return 0
+        case .keepAll: return true
         case .length(let length):
             let excess = Int(clamping: stream.header.count.reduced(by: length))
-            (range, countMax) = (StreamSubkey.entries, wholeBlocks(limited(excess), of: stream.header))
+            (range, countMax) = (StreamSubkey.entries, wholeBlocks(min(excess, allowed), of: stream.header))
         case .before(let id):
-            guard let last = id.previous else { return 0 }
-            (range, countMax) = (StreamSubkey.entries(.zero, last), limited(.max))
+            guard let last = id.previous else { return true }
+            (range, countMax) = (StreamSubkey.entries(.zero, last), allowed)
         }
-        guard countMax > 0 else { return 0 }
-        let oldest = try rows.removals(in: range, of: stream.header, limit: countMax)
+        guard countMax > 0 else { return true }
+        let least = isInBlocks ? Int(Self.entriesPerBlock) : 1
+        let (oldest, isLast) = try progress.removals(in: range, of: stream.header, rows, limit: countMax, atLeast: least)
         let count = wholeBlocks(oldest.count, of: stream.header)
         for entry in oldest.prefix(count) { try stream.remove(entry, from: &rows) }
         stream.header.count -= UInt64(count)
-        return count
+        progress.count += count
+        return isLast
     }
-
-    private func limited(_ count: Int) -> Int { limit > 0 ? min(count, Int(clamping: limit)) : count }
 
     /// Rounds a number of oldest entries down to the end of a block, if only whole blocks go.
     private func wholeBlocks(_ count: Int, of stream: Collection) -> Int {

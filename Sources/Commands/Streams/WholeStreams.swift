@@ -39,7 +39,13 @@ extension Rows {
         for entry in whole.entries {
             try stream.put(StreamFields.bytes(entry.fields), at: StreamSubkey.entry(entry.id), insteadOf: nil, in: &self)
         }
-        for group in whole.groups {
+        try addGroups(whole.groups, to: &stream)
+        stream.touch()
+        try stream.finish(in: &self, expiry: .never, slot: slot)
+    }
+
+    mutating func addGroups(_ groups: [WholeStream.Group], to stream: inout OpenCollection) throws {
+        for group in groups {
             var open = OpenGroup(adding: group.name, StreamGroup(last: group.last, readCount: group.readCount), to: stream)
             for consumer in group.consumers {
                 for delivery in consumer.pending {
@@ -54,7 +60,5 @@ extension Rows {
             try open.save(in: &self)
             stream = open.stream
         }
-        stream.touch()
-        try stream.finish(in: &self, expiry: .never, slot: slot)
     }
 }

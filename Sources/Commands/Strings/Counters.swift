@@ -31,6 +31,7 @@ package struct Increment: WriteOperation {
     }
 
     package var code: OperationCode { .kind(6, level: 1) }
+    package var hasShortAnswer: Bool { true }
     package var briefKey: Key? { key }
 
     // Counters are frequent. To visit the operands for these would take a twentieth of their CPU.

@@ -39,7 +39,7 @@ package struct SetStrings: WriteOperation {
         return try (0..<request.count / 2).map { Pair(key: try request.key(2 * $0 + 1), value: try request.value(2 * $0 + 2)) }
     }
 
-    package var code: OperationCode { onlyIfAbsent ? .kind(13) : .kind(2, level: 1) }
+    package var code: OperationCode { onlyIfAbsent ? .kind(13) : .kind(2, level: 1, takesSteps: true) }
     package var variants: [SetStrings] { [SetStrings(), SetStrings(onlyIfAbsent: true)] }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.each(&pairs, Pair()) { $1.operands(&$0) } }
@@ -191,5 +191,17 @@ extension Bytes {
     /// Appends zeros up to this length. A longer value stays as it is.
     mutating func grow(to byteCount: Int) {
         if count < byteCount { append(contentsOf: repeatElement(0, count: byteCount - count)) }
+    }
+}
+
+extension SetStrings: SlicedWrite {
+    var items: [Pair] {
+        get { pairs }
+        set { pairs = newValue }
+    }
+    var itemWork: Int { Work.lookUp + Work.write }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try onlyIfAbsent ? apply(to: &rows, in: context) : proceedInSlices(&progress, on: &rows, in: context)
     }
 }

@@ -58,7 +58,7 @@ enum PubSubCommands {
         -> CommandSpecification
     {
         @Sendable func publication(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> Publication {
-            let (byteCount, bound) = (arguments[1].count + arguments[2].count, gateway.limits.commandBytesMax)
+            let (byteCount, bound) = (arguments[1].count + arguments[2].count, gateway.limits.publishedBytesMax)
             guard byteCount <= bound else { throw RequestError("ERR a message of \(byteCount) bytes is over the limit of \(bound)") }
             return Publication(channel: arguments.copy(1), payload: arguments.copy(2), isSharded: isSharded)
         }

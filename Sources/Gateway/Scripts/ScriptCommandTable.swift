@@ -35,6 +35,8 @@ extension ScriptEngine {
         log: @escaping @Sendable (String) -> Void = { _ in }, thread: (any ScriptThread)? = nil,
         random: @escaping @Sendable () -> UInt64 = { .random(in: .min ... .max) }
     ) {
+        var limits = limits
+        limits.fit(cluster.settings)
         let parser = CommandParser(cluster.settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
         self.init(
             cluster: cluster, parser: parser, commands: ScriptCommandTable(), keysReplyMax: limits.keysReplyMax, log: log, thread: thread)

@@ -36,8 +36,7 @@ package final class SharedGateway: Sendable {
 
     package init(loops: LoopSet, settings: ClusterSettings, limits: GatewayLimits = GatewayLimits()) {
         var limits = limits
-        // A request must have room for a value of the allowed size.
-        limits.request.requestBytesMax = max(limits.request.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
+        limits.fit(settings)
         self.limits = limits
         self.settings = settings
         gateways = PerLoop(loops)

@@ -32,6 +32,7 @@ final class NodeStorage: Sendable {
         /// One for each event loop.
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
+        let prefetchPool: ThreadPool
         let log: Logger
 
         func open(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil) throws(StorageError)
@@ -47,10 +48,13 @@ final class NodeStorage: Sendable {
             let replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
                 makesWitness: isWitness ?? shard.witnesses.contains(node.id))
+            var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
+            medium.prefetchPool = prefetchPool
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
-                snapshotExecutor: queues.snapshots, handlers: handlers(ordinal, shard.name, mailbox), nodeNames: nodeNames,
-                medium: .operatingSystem(limits: limits, cacheBudget: cacheBudget),
+                snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard.name, mailbox),
+                nodeNames: nodeNames,
+                medium: medium,
                 random: { UInt64.random(in: .min ... .max) })
             return Replica(shard: shard, files: files, queues: queues)
         }
@@ -86,7 +90,7 @@ final class NodeStorage: Sendable {
     init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
         self.directory = directory
         let cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes)
-        opener = Opener(directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, log: log)
+
         do throws(StorageError) {
             lock = try NodeLock(directory: directory)
             lockedAt = BootClock.now
@@ -94,6 +98,8 @@ final class NodeStorage: Sendable {
             try Self.checkFits(directory, groups.cluster)
             try StorageMedium.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
+            opener = Opener(
+                directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, prefetchPool: threads.prefetch, log: log)
             replicas = Mutex(try Self.openAll(groups, opener, threads))
         } catch {
             throw ExitFailure(error)

@@ -10,9 +10,11 @@ struct StorageThreads {
         let table: SerialQueue
         let writer: SerialQueue
         let snapshots: SerialQueue
+        /// For long reads.
+        let reader: SerialQueue
 
         /// Returns once everything that was enqueued is done.
-        func stop() { for queue in [ledger, table, writer, snapshots] { queue.stop() } }
+        func stop() { for queue in [reader, ledger, table, writer, snapshots] { queue.stop() } }
     }
 
     private let timer: SerialThread
@@ -20,10 +22,14 @@ struct StorageThreads {
     private let tables: ThreadPool
     private let writers: ThreadPool
     private let snapshots: ThreadPool
+    private let readers: ThreadPool
+    let prefetch: ThreadPool
 
     /// Ledgers wait for syncs, several at a time. The others keep a core busy.
     private static let ledgerThreadsMax = 16
     private static let threadsMax = 8
+    /// Each may hold an answer of the greatest size.
+    private static let readerThreadsMax: Int = 2
 
     init() throws(StorageError) {
         let timer = try SerialThread(name: "timer")
@@ -34,12 +40,16 @@ struct StorageThreads {
         tables = try pool("table", Self.threadsMax)
         writers = try pool("writer", Self.threadsMax)
         snapshots = try pool("files", Self.threadsMax)
+        prefetch = try pool("prefetch", Self.threadsMax)
+        readers = try pool("reader", Self.readerThreadsMax)
         self.timer = timer
     }
 
     /// For one replica.
     func makeQueues() -> Queues {
-        Queues(ledger: SerialQueue(ledgers), table: SerialQueue(tables), writer: SerialQueue(writers), snapshots: SerialQueue(snapshots))
+        Queues(
+            ledger: SerialQueue(ledgers), table: SerialQueue(tables), writer: SerialQueue(writers), snapshots: SerialQueue(snapshots),
+            reader: SerialQueue(readers))
     }
 
     /// Calls `body` with each index of `queues`, on that ledger's thread. Returns once all calls have ended.
@@ -62,7 +72,7 @@ struct StorageThreads {
 
     /// To be called once all queues have stopped.
     func stop() {
-        for pool in [ledgers, tables, writers, snapshots] { pool.stop() }
+        for pool in [ledgers, tables, writers, snapshots, readers, prefetch] { pool.stop() }
         timer.stop()
     }
 }

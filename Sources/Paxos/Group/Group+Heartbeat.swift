@@ -2,10 +2,15 @@
 extension Group {
     mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, _ output: inout Output) {
         guard let current = leadership else { return }
-        if let since = durability.unsyncedSince, now - since > settings.stallLimit {
+        if let since = durability.unsyncedSince, now - since > settings.stallLimit(holding: log.byteCount) {
             return resign(.ledgerStalled(now - since), now, &output)
         }
-        if let since = table.busySince, now - since > settings.stallLimit { return resign(.tableStalled(now - since), now, &output) }
+        // A successor would be no better while all tables are busy with the same entry.
+        if let since = table.busySince, now - since > settings.stallLimit,
+            current.followers.contains(where: { canLead($0) && $0.isAhead(of: table.appliedUpTo, for: settings.stallLimit / 2, at: now) })
+        {
+            return resign(.tableStalled(now - since), now, &output)
+        }
         let heardAt = max(confirmedAt ?? current.since, current.since)
         if now - heardAt > settings.peerTimeout, heardAt != .distantFuture { return stepDown(.noQuorum(now - heardAt), now, &output) }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }

@@ -22,7 +22,7 @@ package struct Settings: Hashable, Sendable {
     package var transferTimeout = TimeSpan.milliseconds(5000)
     /// How long the next part of a promise may take before the candidate asks for it again. This doubles each time.
     package var partTimeout = TimeSpan.milliseconds(1000)
-    /// A leader steps down if its ledger has not synced, or its table has not applied, for this long.
+    /// A leader steps down if its ledger has not synced, or its table has not applied while a follower's has, for this long.
     package var stallLimit = TimeSpan.milliseconds(1000)
     /// How long the preferred leader must have kept up before leadership moves to it.
     package var handoverSteadiness = TimeSpan.milliseconds(1000)
@@ -86,6 +86,9 @@ package struct Settings: Hashable, Sendable {
 
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
     package var electionTimeout: TimeSpan { grantSpan(for: lease) }
+
+    /// A healthy disk needs longer for long entries.
+    func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
 
     /// A peer that has sent nothing for this long counts as silent.
     var peerTimeout: TimeSpan { electionTimeout * 2 }

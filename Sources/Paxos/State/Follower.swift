@@ -18,6 +18,8 @@ struct Follower: Hashable, Sendable {
     private(set) var reachesMoreSince: Instant?
     /// Since when the follower has kept up.
     private(set) var currentSince: Instant?
+    /// Since when the follower has applied more than the leader.
+    private var aheadSince: Instant?
     /// What the leader had applied at `markedAt`.
     private var mark = Slot.none
     private var markedAt = Instant.zero
@@ -78,6 +80,7 @@ struct Follower: Hashable, Sendable {
     /// stalls does not, however few entries it lacks. Otherwise leadership could move to a replica that can't answer.
     mutating func compare(leaderApplied: Slot, leaderReach: Int, _ settings: Settings, at now: Instant) {
         reachesMoreSince = reach > leaderReach ? reachesMoreSince ?? now : nil
+        aheadSince = appliedUpTo > leaderApplied ? aheadSince ?? now : nil
         if appliedUpTo.distance(to: leaderApplied) > settings.alpha {
             currentSince = nil
         } else if now - markedAt >= settings.handoverSteadiness / 2 {
@@ -85,6 +88,10 @@ struct Follower: Hashable, Sendable {
             mark = leaderApplied
             markedAt = now
         }
+    }
+
+    func isAhead(of leaderApplied: Slot, for span: TimeSpan, at now: Instant) -> Bool {
+        appliedUpTo > leaderApplied && aheadSince.map { now - $0 >= span } ?? false
     }
 
     /// The probe that the next heartbeat may answer: the newest under a lease, else one that arrived before `confirmedAt`.

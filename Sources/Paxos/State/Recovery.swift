@@ -17,12 +17,14 @@ struct Recovery {
         // The configuration that governs a slot is known only up to here.
         let window = chosen.upTo.advanced(by: chosen.alpha)
         let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: next), above: chosen.upTo)
+        var level = chosen.level
         for row in recovered where row.slot <= window {
+            if case .settings(let settings) = row.entry.content { level = max(level, settings.level) }
             while next < row.slot { append(.noOperation) }
             // A value that may have been chosen keeps its stamp. The entries before it were proposed under its ballot, or recovered by a
             // leader that knew it, so their stamps are not later. If a stamp would decrease, the value was not chosen, and may be changed.
             stamp = max(stamp, row.entry.stamp)
-            append(Self.wasNeverSent(row, chosen) ? .noOperation : row.entry.content)
+            append(level < .third && Self.wasNeverSent(row, chosen) ? .noOperation : row.entry.content)
         }
         if recovered.last.map({ $0.slot < window }) ?? true { ownEntry = next }
         while next <= ownEntry ?? window { append(.noOperation) }
@@ -50,7 +52,8 @@ struct Recovery {
     }
 
     /// True for a command that release 0.2.0 proposed although none of its messages could carry it. Only its proposer has accepted it, so
-    /// it was not chosen unless one vote is a quorum. The size is a fact about that release and not a setting.
+    /// it was not chosen unless one vote is a quorum. The size is a fact about that release and not a setting. A later
+    /// one proposes such a command only after the entry that has raised the level.
     private static func wasNeverSent(_ row: SlottedEntry, _ chosen: ChosenPrefix) -> Bool {
         guard case .command(let command) = row.entry.content, command.count > 16 << 20 else { return false }
         return chosen.governing(row.slot).quorum > 1

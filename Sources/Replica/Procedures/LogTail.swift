@@ -65,7 +65,7 @@ final class LogTail {
 
     /// Whether a command will be carried out. A duplicate is not, and neither is a command behind one that is not.
     /// The leader has answered some of the session's procedures up to `unloggedUpTo` without an entry.
-    func isNext(_ id: UnappliedEffects.CommandID, after previous: UInt64, answeredBelow: UInt64, unloggedUpTo: UInt64, _ sessions: Sessions)
+    func isNext(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64, unloggedUpTo: UInt64, _ sessions: Sessions)
         -> Bool
     {
         guard let kept = sessions.session(id.session)?.kept else { return false }
@@ -75,7 +75,7 @@ final class LogTail {
     }
 
     /// The procedure has run, and has no effects.
-    func pass(_ id: UnappliedEffects.CommandID) { log.lastSequences[id.session] = id.sequence }
+    func pass(_ id: CommandID) { log.lastSequences[id.session] = id.sequence }
 
     /// Even a command that is not carried out advances the log's time.
     func append(_ command: SessionCommand, number: UInt64, isCarriedOut: Bool) {
@@ -97,7 +97,7 @@ final class LogTail {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
         case .write, .transaction, .removeExpired: mutation.isFlush ? [] : mutation.keys.all
-        case .procedure, .changeLibraries, .transfer, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: []
+        case .procedure, .changeLibraries, .transfer, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: []
         }
     }
 

@@ -6,16 +6,18 @@ import ShardState
 /// A procedure that a leader has taken, with the sources of its scripts.
 final class ProcedureCall: Sendable {
     let origin: NodeID
-    let id: UnappliedEffects.CommandID
+    let id: CommandID
     /// As in `SessionCommand`.
     let answeredBelow: UInt64
     let previous: UInt64
     let procedure: Procedure
     /// The ballot under which the leader has taken it.
     let ballot: Ballot
+    private let workMax: UInt16
 
-    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, under ballot: Ballot) {
-        id = UnappliedEffects.CommandID(session: command.session, sequence: command.sequence)
+    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, under ballot: Ballot, workMax: UInt16) {
+        self.workMax = workMax
+        id = CommandID(session: command.session, sequence: command.sequence)
         (answeredBelow, previous) = (command.answeredBelow, command.previous)
         (self.procedure, self.origin, self.ballot) = (procedure, origin, ballot)
     }
@@ -26,7 +28,7 @@ final class ProcedureCall: Sendable {
         SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous,
             mutation: .transaction(level >= .third ? effects.resting(on: premises) : effects), time: premises.time,
-            answerBytesMax: level >= .third ? UInt32(Outcome.bytesMax) : nil)
+            answerBytesMax: level >= .third ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .third ? workMax : nil)
     }
 
     /// Effects whose condition never holds. The client's node gets the outcome that the session has kept, learns that another shard has

@@ -88,7 +88,7 @@ private struct Run {
                 if case .slow = verdict { slowSessions.append(proposal.session) }
                 verdicts[proposal.number] = verdict
             } else if let command = try? SessionCommand(bytes: proposal.command) {
-                let id = UnappliedEffects.CommandID(session: command.session, sequence: command.sequence)
+                let id = CommandID(session: command.session, sequence: command.sequence)
                 let isCarriedOut = id.session == .none || isNext(id, command.previous, command.answeredBelow)
                 tail.append(command, number: proposal.number, isCarriedOut: isCarriedOut)
             }
@@ -96,7 +96,7 @@ private struct Run {
         return ProcedureJob.Result(tail: tail.memory, verdicts: verdicts, reached: reached)
     }
 
-    private func isNext(_ id: UnappliedEffects.CommandID, _ previous: UInt64, _ answeredBelow: UInt64) -> Bool {
+    private func isNext(_ id: CommandID, _ previous: UInt64, _ answeredBelow: UInt64) -> Bool {
         tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: moment.unloggedUpTo[id.session] ?? 0, machine.sessions)
     }
 

@@ -12,6 +12,8 @@ final class ProcedureView: ProcedureRows {
         case conflict
         /// The procedure reads too much to check it at each read.
         case needsExclusiveRun
+        /// A deferred command uses a key.
+        case locked
         /// Another shard has one of these keys.
         case moved([[UInt8]])
         /// This replica does not lead any more, or can't read its table.
@@ -181,6 +183,7 @@ final class ProcedureView: ProcedureRows {
         table(query) { [self] outcome in
             guard failure == nil else { return }
             guard let outcome else { return fail(.unavailable) }
+            guard outcome != .failed(.locked) else { return fail(.locked) }
             guard outcome != .failed(.keysElsewhere) else { return fail(.moved(Command.query(query).keys.all)) }
             then(outcome)
         }

@@ -60,7 +60,7 @@ final class Procedures {
         guard let ballot = replica.status.leads, procedure.sources.allSatisfy({ $0.text != nil }) else {
             return replica.onAnswer(.refused(origin, session, sequence, replica.notLeader))
         }
-        let call = ProcedureCall(procedure, of: command, from: origin, under: ballot)
+        let call = ProcedureCall(procedure, of: command, from: origin, under: ballot, workMax: replica.limits.entryWorkMax)
         replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
     }
 
@@ -89,6 +89,7 @@ final class Procedures {
     }
 
     func applied(_ command: AppliedCommand) {
+        guard command.kind == .entry else { return slow.keysWereFreed() }
         slow.applied(command)
         guard replica.status.leads != nil, followLeader() else { return }
         if command.outcome == .failed(.outOfOrder) {

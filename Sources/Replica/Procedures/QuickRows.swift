@@ -35,7 +35,7 @@ package final class QuickRows {
     /// The row may have expired at `time`.
     package func row(of key: Key) throws -> FoundRow? {
         try noting {
-            guard machine.transfers.serves(key) else { throw NeedsOwnThread() }
+            guard machine.transfers.serves(key), !machine.deferred.use(key) else { throw NeedsOwnThread() }
             if !tail.table.showsOnlyBase, tail.concerns(key) {
                 usesUnapplied = true
                 try tail.stage(key, &machine)
@@ -64,7 +64,8 @@ package final class QuickRows {
                 let outcome = try machine.answer(query, from: tail.table)
                 premises.libraries = Premises.digest(of: outcome)
                 return outcome
-            case .modifiedSlots(let keys) where !keys.contains(where: tail.concerns): return try machine.answer(query, from: tail.table)
+            case .modifiedSlots(let keys) where !keys.contains(where: tail.concerns) && !machine.deferred.lock(query):
+                return try machine.answer(query, from: tail.table)
             default: throw NeedsOwnThread()
             }
         }

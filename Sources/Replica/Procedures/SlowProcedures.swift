@@ -24,6 +24,13 @@ final class SlowProcedures {
     /// At most one of each session.
     private var waiting: Deque<Waiting> = []
     private var running: ProcedureView?
+    /// Those that have met keys of deferred commands. They run again once one of those has finished.
+    private var lockedOut: [ProcedureCall] = []
+    /// Whether one has finished during the present run.
+    private var wereKeysFreed: Bool = false
+    /// When their nodes are next told that they still wait.
+    private var nextNoticeAt: Instant = .distantFuture
+    private let noticeInterval: TimeSpan
     private var unapplied = UnappliedEffects()
     /// Each session's last procedure that has an outcome. A late copy of it does not run.
     private var settledUpTo: [SessionID: UInt64] = [:]
@@ -34,6 +41,7 @@ final class SlowProcedures {
         self.port = port
         self.replica = replica
         hold = WriteHold(replica, timeMax: holdTimeMax)
+        noticeInterval = holdTimeMax / 2
     }
 
     /// The replica is gone, and a script may outlive it. Its thread must not wait for rows.
@@ -42,7 +50,7 @@ final class SlowProcedures {
     private var now: Instant { replica.timing.now }
 
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant { hold.deadline }
+    var deadline: Instant { min(hold.deadline, nextNoticeAt) }
 
     func add(_ call: ProcedureCall, hasConflicted: Bool) {
         followLeader()
@@ -56,6 +64,17 @@ final class SlowProcedures {
             hold.release()
             running?.holdHasEnded()
         }
+        guard nextNoticeAt != .distantFuture, now >= nextNoticeAt else { return }
+        for call in lockedOut { replica.onAnswer(.waitsForKeys(call)) }
+        nextNoticeAt = lockedOut.isEmpty ? .distantFuture : now + noticeInterval
+
+    }
+
+    func keysWereFreed() {
+        wereKeysFreed = true
+        guard !lockedOut.isEmpty else { return }
+        waiting += exchange(&lockedOut, with: []).map { Waiting(call: $0, isExclusive: false) }
+        replica.timing.requestIteration()
     }
 
     func applied(_ command: AppliedCommand) {
@@ -77,9 +96,7 @@ final class SlowProcedures {
         unapplied = UnappliedEffects()
         settledUpTo = [:]
         hold.release()
-        let refused = waiting
-        waiting = []
-        for procedure in refused { refuse(procedure.call) }
+        for call in exchange(&waiting, with: []).map(\.call) + exchange(&lockedOut, with: []) { refuse(call) }
         running?.fail(.unavailable)
     }
 
@@ -123,7 +140,7 @@ final class SlowProcedures {
                 guard let replica else { return completion(nil) }
                 replica.readLocally(query, atLogTime: true) { completion($0.outcome) }
             })
-        running = view
+        (running, wereKeysFreed) = (view, false)
         let isEarly = !isExclusive && call.procedure.position != .first && replica.sessions.hasUnapplied(call.id.session)
         port.run(call.procedure, at: time, rows: view) { [weak self] result in self?.finished(call, view, result, isEarly: isEarly) }
     }
@@ -147,6 +164,10 @@ final class SlowProcedures {
             contended.add(call.procedure.keys, at: now)
             repeatExclusively(call)
         case (.needsExclusiveRun?, _): repeatExclusively(call)
+        case (.locked?, _):
+            lockedOut.append(call)
+            nextNoticeAt = min(nextNoticeAt, now + noticeInterval)
+            if wereKeysFreed { keysWereFreed() }
         default: refuse(call)
         }
         onFinish()

@@ -33,6 +33,8 @@ final class StagedTable: Rows {
 
     var nextCollection: UInt64 { memory.nextCollection }
 
+    func reserveCollection() -> UInt64 { exchange(&memory.nextCollection, with: memory.nextCollection + 1) }
+
     /// The table has caught up with the key's staged commands.
     func forget(_ key: Key) {
         if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }

@@ -3,11 +3,6 @@ import ShardState
 
 /// The effects of procedures that this leader has proposed, and that its table has not applied yet.
 struct UnappliedEffects {
-    struct CommandID: Hashable {
-        let session: SessionID
-        let sequence: UInt64
-    }
-
     /// The rows that the table lacks, each with its last writer.
     private var rows: [[UInt8]: (row: FoundRow?, by: CommandID)] = [:]
     private var commands: [CommandID: (named: [[UInt8]], written: [[UInt8]])] = [:]

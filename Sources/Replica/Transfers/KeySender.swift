@@ -189,9 +189,14 @@ package final class KeySender {
     // MARK: Asking the shards
 
     private func retryLater(after pause: TimeSpan = KeySender.pause) {
-        let current = run
         releaseWrites()
-        waiting = (timing.now + pause, { [weak self] in if let self, run == current { begin() } })
+        wait(pause) { $0.begin() }
+    }
+
+    /// Calls `then` after the pause, unless another run has begun.
+    private func wait(_ pause: TimeSpan = KeySender.pause, then: @escaping (KeySender) -> Void) {
+        let current = run
+        waiting = (timing.now + pause, { [weak self] in if let self, run == current { then(self) } })
         timing.requestIteration()
     }
 
@@ -203,6 +208,7 @@ package final class KeySender {
             if reply == .failed(.below(.third)) { return retryLater(after: Self.pauseForUpgrade) }
             guard case .outcome(let outcome) = reply else { return retryLater() }
             if case .failed(let failure) = outcome {
+                if failure == .locked { return then(outcome) }
                 guard failure == .shardNotEmpty || failure == .keysElsewhere else { return retryLater() }
                 return refuse(failure)
             }
@@ -331,6 +337,8 @@ package final class KeySender {
     private func handOver() {
         releaseWrites()
         write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
+            // A long command on the keys has to finish first. The copy goes on following its steps.
+            guard outcome != .failed(.locked) else { return wait { $0.nextStep() } }
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             (time, slotsUsed) = (UInt64(clamping: numbers[0] ?? 0), UInt64(clamping: numbers[1] ?? 0))
             (stage, isHandedOver) = (.handingOver, true)
@@ -479,8 +487,7 @@ package final class KeySender {
                 stepSize.reset()
                 releaseWrites()
                 guard tries <= (isHandedOver ? Self.triesWhileHandingOver : Self.triesMax) else { return begin() }
-                waiting = (timing.now + Self.pause, { [weak self] in if let self, run == current { send(rows) } })
-                timing.requestIteration()
+                wait { $0.send(rows) }
             }
         }
     }

@@ -18,7 +18,7 @@ final class ShardLife {
     /// Nil without a replica.
     private(set) var openServer: ShardServer?
     private var stores: OpenReplica?
-    /// Those of the ledger, the table, its writer and the snapshots.
+    /// Those of the ledger, the table, its writer, the snapshots and long reads.
     private var threads: [VirtualThread] = []
     private var writerThread: VirtualThread?
     private var commitUnderWay: LedgerWrite?
@@ -82,11 +82,12 @@ final class ShardLife {
         let tableThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
         let writerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
         let snapshotThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
+        let readerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) * 4 }
         let owner = ReplicaOwner(simulation.cluster, node.description, description)
         let bytesBefore = node.bytesWrittenToLogs
         let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: isWitness).open(
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,
-            snapshotExecutor: snapshotThread.executor, handlers: handlers, medium: medium,
+            snapshotExecutor: snapshotThread.executor, readerExecutor: readerThread.executor, handlers: handlers, medium: medium,
             hashEvery: TableHashCheck.every, random: { node.random.next() })
         // A real process ends at once if a store fails while it opens.
         if let failure = life.reports.failure { throw failure }
@@ -104,7 +105,7 @@ final class ShardLife {
         ledgerThread.inspect = { [unowned self] in inspectLedger() }
         self.stores = stores
         self.writerThread = writerThread
-        threads = [ledgerThread, tableThread, writerThread, snapshotThread]
+        threads = [ledgerThread, tableThread, writerThread, snapshotThread, readerThread]
         let server = ShardServer(
             settings: settings, recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo,
             aloneSince: node.lastLifeEndedAt, ledger: self, table: self, snapshots: self,
@@ -238,6 +239,7 @@ extension ShardLife: LedgerPort, TablePort {
 
     func read(_ queries: [Query], at time: ReadTime) { stores?.table.read(queries, at: time) }
     func dropReads(keeping count: Int) { stores?.table.dropReads(keeping: count) }
+    func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
     func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { stores?.table.answerAtOnce(query, at: time) }

@@ -73,12 +73,15 @@ struct SimulationLimits {
         shard.movedElementsMax = random.pick(isWide ? [256, 16, 16] : [256, 16, 4, 4])
         gateway.workMax = random.pick([gateway.workMax, gateway.workMax, 24])
         storage.readWorkMax = random.pick([storage.readWorkMax, 8, 1])
+        // With little work in a step, ordinary commands take several.
+        var steps = SeededRandom(seed: seed &+ 2 << 48, .wholeNode)
+        shard.stepWorkMax = steps.pick([shard.stepWorkMax, 400, 60, 60, 20])
         // With a small α, a new configuration governs before the run ends.
         group.alpha = plan.hasMoves ? 64 : max(group.alpha, 64)
         if plan.witnesses.contains(where: { $0 != nil }) { storage.logBytesMax = usual.storage.logBytesMax }
         guard plan.hasSmallSizes else { return }
-        gateway.commandBytesMax = 16 << 10
-        shard.remoteAnswerBytesMax = 30 << 10
+        (gateway.commandBytesMax, gateway.largestCommandBytes) = (16 << 10, 16 << 10)
+        (shard.remoteAnswerBytesMax, shard.remoteOutcomeBytesMax) = (30 << 10, 30 << 10)
         shard.encodedBytesMax = messageBytesMax
         shard.movedBytesMax = 4 << 10
     }

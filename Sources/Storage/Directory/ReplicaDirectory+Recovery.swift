@@ -12,10 +12,11 @@ extension ReplicaDirectory {
     /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the log, or else,
     ///   later, from a peer's snapshot.
     ///
-    /// `nodeNames` are those of the cluster file.
+    /// `nodeNames` are those of the cluster file. Without `readerExecutor`, long reads share that of the snapshots.
     package func open(
         ledgerExecutor: any StorageExecutor, tableExecutor: any StorageExecutor, writerExecutor: any StorageExecutor,
-        snapshotExecutor: any StorageExecutor, handlers: StorageHandlers, nodeNames: [NodeID: String] = [:],
+        snapshotExecutor: any StorageExecutor, readerExecutor: (any StorageExecutor)? = nil, handlers: StorageHandlers,
+        nodeNames: [NodeID: String] = [:],
         medium: StorageMedium = .operatingSystem(), hashEvery: UInt64 = Self.hashEvery, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
         DiskSpace(directory: nodeDirectory, medium).freeSpaceToOpen()
@@ -56,7 +57,7 @@ extension ReplicaDirectory {
             ledger, nodeDirectory: nodeDirectory, medium: medium, executor: ledgerExecutor, handlers: handlers)
         let tableStore = TableStore(
             applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, medium: medium, executor: tableExecutor,
-            writerExecutor: writerExecutor, handlers: handlers)
+            writerExecutor: writerExecutor, readerExecutor: readerExecutor ?? snapshotExecutor, handlers: handlers)
         ledgerStore.serves(tableStore)
         let snapshots = SnapshotStore(
             SnapshotStoreState(folder: recovery.folder, receiver: receiver), directory: path, expected: tableState, table: tableStore,

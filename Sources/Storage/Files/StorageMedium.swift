@@ -10,6 +10,8 @@ package struct StorageMedium: Sendable {
     package let limits: StorageLimits
     /// Without it each table keeps to `limits.cachedBytesMax` alone.
     let cacheBudget: CacheBudget?
+    /// The threads of `RowPrefetch`. Without them nothing is fetched ahead.
+    package var prefetchPool: ThreadPool?
 
     package init(
         vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),

@@ -10,6 +10,7 @@ struct TableBatch: Sendable {
     let rows: RowChanges
     let sessions: SessionChanges
     let absentKeys: [(checksum: UInt64, version: UInt64?)]
+    let deferred: [DeferredCommands.Record]
     /// All of them, if they have changed.
     let libraries: [FunctionLibrary]?
     /// The same.
@@ -29,6 +30,7 @@ struct AppliedTable: ~Copyable {
         fileprivate var rowsHashes: RowsHashes
         /// Those in the file.
         fileprivate var writtenAbsentKeys: AbsentKeys
+        fileprivate var writtenDeferred: [UInt64: UInt64]
         fileprivate var writtenLibraries: FunctionLibraries
         fileprivate var writtenTransfers: KeyTransfers
         /// Applied and in no batch yet.
@@ -50,6 +52,7 @@ struct AppliedTable: ~Copyable {
     private var rowsHashes: RowsHashes
     /// The absent keys that are in the file, or in the batch being written.
     private var writtenAbsentKeys: AbsentKeys
+    private var writtenDeferred: [UInt64: UInt64]
     private var writtenLibraries: FunctionLibraries
     private var writtenTransfers: KeyTransfers
     private var schedule: BatchSchedule
@@ -65,6 +68,8 @@ struct AppliedTable: ~Copyable {
     var backlog: [TableWork] = []
     var waitingReads: WaitingReads = WaitingReads()
     private let readWorkMax: Int
+    private(set) var turns: TurnRecorder
+    private var reportedWantsStep: Bool = false
     /// A snapshot is about to replace this table.
     var isPaused = false
 
@@ -77,7 +82,8 @@ struct AppliedTable: ~Copyable {
         let stored = StoredRows(path: path, isMapped: isRollingForward, vfs: medium.vfs)
         let memory = Memory(
             state: state, machine: machine, rows: OverlaidRows.Memory(state), rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo),
-            writtenAbsentKeys: machine.absentKeys, writtenLibraries: machine.libraries, writtenTransfers: machine.transfers)
+            writtenAbsentKeys: machine.absentKeys, writtenDeferred: machine.deferred.checksums, writtenLibraries: machine.libraries,
+            writtenTransfers: machine.transfers)
         self.init(path: path, memory, over: stored, limits: medium.limits, hashEvery: hashEvery)
         if isRollingForward { schedule.isStarting() }
     }
@@ -115,6 +121,8 @@ struct AppliedTable: ~Copyable {
         recentHashes = memory.recentHashes
         rowsHashes = memory.rowsHashes
         writtenAbsentKeys = memory.writtenAbsentKeys
+        writtenDeferred = memory.writtenDeferred
+        turns = TurnRecorder(node: memory.state.owner.node)
         writtenLibraries = memory.writtenLibraries
         writtenTransfers = memory.writtenTransfers
     }
@@ -124,7 +132,8 @@ struct AppliedTable: ~Copyable {
         invariant(!isBatchUnderWay, "what is on its way to the file is not left behind")
         return Memory(
             state: state, machine: machine, rows: rows.memory, recentHashes: recentHashes, rowsHashes: rowsHashes,
-            writtenAbsentKeys: writtenAbsentKeys, writtenLibraries: writtenLibraries, writtenTransfers: writtenTransfers,
+            writtenAbsentKeys: writtenAbsentKeys, writtenDeferred: writtenDeferred, writtenLibraries: writtenLibraries,
+            writtenTransfers: writtenTransfers,
             entryCount: schedule.entryCount,
             byteCount: schedule.byteCount)
     }
@@ -146,7 +155,16 @@ struct AppliedTable: ~Copyable {
         return backlog
     }
 
-    mutating func noteChanges(_ isWanted: Bool) { rows.noteChanges(isWanted) }
+    mutating func beginApplying(isAnswered: Bool, notesChanges: Bool) {
+        rows.noteChanges(isAnswered && notesChanges)
+        turns.isAnswering = isAnswered
+    }
+
+    /// Whether there are deferred commands, and memory for their next step. Nil if that has not changed since the last call.
+    mutating func takeWantsStep() -> Bool? {
+        let wants = !machine.deferred.isIdle && (!isBatchUnderWay || schedule.hasRoomForSteps(valueBytes: rows.memory.changes.valueBytes))
+        return exchange(&reportedWantsStep, with: wants) == wants ? nil : wants
+    }
 
     /// More entries or queries than these are worth waking a thread.
     static let briefCountMax = 16
@@ -158,7 +176,7 @@ struct AppliedTable: ~Copyable {
 
     /// What `answers` would give. Nil if other work has to come first, or if the read is not brief (`BriefRows`).
     mutating func briefAnswer(_ query: Query, at time: ReadTime) -> Outcome? {
-        guard !isWaiting, backlog.isEmpty else { return nil }
+        guard !isWaiting, backlog.isEmpty, !machine.deferred.lock(query) else { return nil }
         if case .get(let key) = query {
             guard machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
             // The value is not copied, so its length does not count.
@@ -201,6 +219,7 @@ struct AppliedTable: ~Copyable {
             invariant(slotted.slot == state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
             if case .command(let bytes) = slotted.entry.content, !state.incarnation.isWitness {
                 outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
+                turns.moveLate(to: &outcomes)
                 schedule.hasCommands = true
             }
             state.appliedUpTo = slotted.slot
@@ -227,13 +246,13 @@ struct AppliedTable: ~Copyable {
 
     /// Returns true if the reads have used up their turn. Then the caller has to give them another.
     mutating func endTurnOfReads() -> Bool {
-        waitingReads.hasTurn = haveReadsHadTurn
+        waitingReads.hasTurn = haveReadsHadTurn || waitingReads.awaitsRoom
         rows.effort.count = 0
-        return waitingReads.hasTurn
+        return waitingReads.hasTurn && !waitingReads.awaitsRoom
     }
 
     /// The answers to the first queries, until the reads have had their turn. They are as of everything applied. `pending` gets the queries
-    /// that can't be answered before the log's time has advanced.
+    /// whose answer is `expiryPending` or `locked`.
     mutating func answers(_ queries: [Query], at time: ReadTime, pending: inout [Query]) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
@@ -241,31 +260,38 @@ struct AppliedTable: ~Copyable {
         defer { rows.isAnswering = false }
         do {
             rows.beginReading()
-            if time.time <= rows.time || rows.isNothingExpired(at: time.time) {
-                for query in queries where !haveReadsHadTurn {
-                    answers.append(try machine.answer(query, from: rows, at: time.time))
-                    rows.effort.add(answers[answers.count - 1])
+            for query in queries where !haveReadsHadTurn {
+                guard let answer = try answer(query, at: time) else {
+                    waitingReads.awaitsRoom = true
+                    break
                 }
-            } else {
-                var later = rows
-                later.advance(to: time.time)
-                for query in queries where !haveReadsHadTurn {
-                    let answer = try machine.answer(query, from: later, at: time.time)
-                    rows.effort.add(answer)
-                    if try time.followsLog && machine.answer(query, from: rows, at: time.time) != answer {
-                        answers.append(.failed(.expiryPending))
-                        pending.append(query)
-                    } else {
-                        answers.append(answer)
-                    }
-                }
+                if case .failed(let failure) = answer, failure == .expiryPending || failure == .locked { pending.append(query) }
+                rows.effort.add(answer)
+                answers.append(answer)
             }
             try rows.endReading()
         } catch {
-            throw failure(error)
+            throw StorageError(reading: error, path: path)
         }
         return answers
     }
+
+    /// Nil if the read is long, and has to wait for another one.
+    private func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
+        if machine.deferred.lock(query, passesWaiting: time.passesWaiting) { return .failed(.locked) }
+        rows.effort.countMax = rows.effort.count + Self.longReadTurns * readWorkMax
+        defer { rows.effort.countMax = .max }
+        do {
+            if case .read(let read) = query, read.isLong { throw TooMuchWork() }
+            return try rows.answer(query, at: time, machine)
+        } catch is TooMuchWork {
+            let isAdded = try turns.longReads.add({ [machine] in .query(number: $0, query, time, machine) }, over: rows, at: appliedUpTo)
+            return isAdded ? .failed(.takesLong) : nil
+        }
+    }
+
+    /// A read that takes more turns than this begins again on another thread.
+    private static let longReadTurns: Int = 4
 
     mutating func run(_ job: any TableJob) throws(StorageError) {
         rows.isAnswering = true
@@ -275,7 +301,7 @@ struct AppliedTable: ~Copyable {
             try job.run(on: rows, machine)
             try rows.endReading()
         } catch {
-            throw failure(error)
+            throw StorageError(reading: error, path: path)
         }
     }
 
@@ -296,7 +322,7 @@ struct AppliedTable: ~Copyable {
             reportedExpiry = rows.nextExpiry
             return TableExpiry(time: rows.time, next: reportedExpiry, expired: expired)
         } catch {
-            throw failure(error)
+            throw StorageError(reading: error, path: path)
         }
     }
 
@@ -329,11 +355,14 @@ struct AppliedTable: ~Copyable {
         default: break
         }
         do {
-            let outcome = try machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows)
+            let outcome = try machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [turns] in
+                try turns.record($0, &$1)
+            }
+            if case .step = command.mutation { return .step }
             return AppliedCommand(
                 session: command.session, sequence: command.sequence, outcome: outcome, changes: rows.takeChanges(of: command.mutation))
         } catch {
-            throw failure(error)
+            throw StorageError(reading: error, path: path)
         }
     }
 
@@ -364,11 +393,6 @@ struct AppliedTable: ~Copyable {
         )
     }
 
-    private func failure(_ error: any Error) -> StorageError {
-        if let error = error as? SQLiteError { return StorageError(error, path: path) }
-        return StorageError(.other, "\(path): \(error)")
-    }
-
     // MARK: Writing
 
     /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush waits for it.
@@ -391,7 +415,8 @@ struct AppliedTable: ~Copyable {
         let transfers = machine.transfers == writtenTransfers ? nil : machine.transfers.all
         writtenTransfers = machine.transfers
         return TableBatch(
-            rows: rows.takeBatch(), sessions: machine.takeSessionChanges(), absentKeys: absentKeys, libraries: libraries,
+            rows: rows.takeBatch(), sessions: machine.takeSessionChanges(), absentKeys: absentKeys,
+            deferred: machine.deferred.takeChanges(since: &writtenDeferred), libraries: libraries,
             transfers: transfers, state: state)
     }
 
@@ -406,6 +431,7 @@ struct AppliedTable: ~Copyable {
     mutating func take(over other: inout AppliedTable) {
         backlog = other.takeBacklog()
         waitingReads = other.waitingReads
+        (turns, reportedWantsStep) = (other.turns, other.reportedWantsStep)
         flushes = other.flushes
         schedule.takesOver(from: other.schedule)
     }

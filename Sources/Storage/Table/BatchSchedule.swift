@@ -56,6 +56,9 @@ struct BatchSchedule {
         entryCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
     }
 
+    /// Half of the memory is kept for other commands while a batch is being written.
+    func hasRoomForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < shared(limits.unwrittenBytesMax) }
+
     private func shared(_ count: Int) -> Int { max(1, count * currentShare / Self.intervalsMax) }
 
     private var currentShare: Int { startIntervals > 0 ? Self.intervalsMax : share }

@@ -21,6 +21,7 @@ package struct ElementEnds: Sendable {
 
     private var removalCounts: [Part: Int] = [:]
     private var ranges: [Part: ElementRange] = [:]
+    private var due: [Part] = []
 
     package static let removalsBetweenLooks = 32
 
@@ -51,6 +52,11 @@ package struct ElementEnds: Sendable {
         return count < Self.removalsBetweenLooks ? nil : part
     }
 
+    /// Its ends are read once the command is done.
+    mutating func postpone(_ part: Part) { if !due.contains(part) { due.append(part) } }
+
+    mutating func takeDue() -> [Part] { exchange(&due, with: []) }
+
     /// Nil if the part has no elements.
     package mutating func found(_ ends: (first: [UInt8], last: [UInt8])?, in part: Part) {
         ranges[part] = ends.map { ElementRange(from: $0.first, to: $0.last + [0]) }
@@ -58,6 +64,7 @@ package struct ElementEnds: Sendable {
 
     /// Forgets all other collections.
     package mutating func keep(where isKept: (UInt64) -> Bool) {
+        due = []
         removalCounts = removalCounts.filter { isKept($0.key.collection) }
         ranges = ranges.filter { isKept($0.key.collection) }
     }

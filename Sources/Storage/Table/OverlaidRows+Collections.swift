@@ -22,6 +22,7 @@ extension OverlaidRows {
 
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
         try put(key, .collection(collection), expiry, slot)
+        for part in memory.ends.takeDue() { try findEnds(of: part) }
     }
 
     mutating func release(_ key: [UInt8]) throws {
@@ -35,6 +36,7 @@ extension OverlaidRows {
     func element(at place: [UInt8], of collection: UInt64) throws -> [UInt8]? {
         if let value = heldElement(at: place, of: collection) { return value }
         let value = try stored.opened().element(at: place, of: collection)
+        try effort.read(Work.lookUp + Work.ofBytes(value?.count ?? 0))
         if isAnswering {
             let found = value.map { [Element(subkey: place, value: $0)] } ?? []
             elementCache.add(found, in: ElementRange(from: place, to: place + [0]), of: collection, limit: 1)
@@ -45,7 +47,8 @@ extension OverlaidRows {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         guard limit > 0, !range.isEmpty else { return [] }
         let found = try cachedElements(in: range, of: collection, limit: limit)
-        effort.count += found.count
+        try effort.read(found.reduce(0) { $0 + Work.ofReading($1) })
+        effort.hasReadRange = true
         return found
     }
 
@@ -114,12 +117,20 @@ extension OverlaidRows {
         effort.addWrite()
         memory.changes.put(nil, at: place, of: collection)
         elementCache.put(nil, at: place, of: collection)
-        guard let part = memory.ends.removed(place, of: collection) else { return }
+        if let part = memory.ends.removed(place, of: collection) {
+            // While nobody reads ranges, nobody passes what has been removed.
+            if effort.hasReadRange { try findEnds(of: part) } else { memory.ends.postpone(part) }
+        }
+    }
+
+    private mutating func findEnds(of part: ElementEnds.Part) throws {
+        let collection = part.collection
         var all = part.all
         let first = try elements(in: all, of: collection, limit: 1).first
         all.isReversed = true
         let last = try elements(in: all, of: collection, limit: 1).first
         memory.ends.found(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: part)
+        effort.hasReadRange = false
     }
 
     mutating func removeElements(of collection: Collection) {

@@ -1,3 +1,5 @@
+import Commands
+import Replica
 import Rows
 import SQLite
 import ShardState
@@ -78,6 +80,11 @@ struct OverlaidRows: Rows {
 
     mutating func forgetTime() { memory.time = 0 }
 
+    mutating func reserveCollection() -> UInt64 {
+        memory.largestID += 1
+        return memory.largestID
+    }
+
     /// Turns change tracking on or off.
     mutating func noteChanges(_ isWanted: Bool) {
         guard isWanted != (noted != nil) else { return }
@@ -86,16 +93,21 @@ struct OverlaidRows: Rows {
         notedElements = []
     }
 
-    /// What `mutation`, applied just now, has changed.
-    mutating func takeChanges(of mutation: Mutation) -> KeyChanges? {
-        guard let noted, !noted.isEmpty || isFlushNoted else { return nil }
+    /// What `mutation`, applied just now, has changed. An earlier step of it has had the events of `notified`.
+    mutating func takeChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
+        guard let noted, !noted.isEmpty || isFlushNoted else {
+            // They belong to a draft.
+            notedElements = []
+            return nil
+        }
         defer {
             self.noted = []
             isFlushNoted = false
             notedElements = []
         }
         let changes = noted.map { key, isRemoved, isNew in
-            let events = mutation.events(of: key, isRemoved: isRemoved)
+            let all = mutation.events(of: key, isRemoved: isRemoved)
+            let events = key == notified ? all.filter { $0 == .del } : all
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
         }
         return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements)
@@ -153,6 +165,15 @@ struct OverlaidRows: Rows {
     func beginReading() { stored.beginReading() }
 
     func endReading() throws(SQLiteError) { try stored.endReading() }
+
+    /// The answer as of everything applied. It is `expiryPending` if the log's time has to advance first.
+    func answer(_ query: Query, at time: ReadTime, _ machine: borrowing StateMachine) throws -> Outcome {
+        if time.time <= self.time || isNothingExpired(at: time.time) { return try machine.answer(query, from: self, at: time.time) }
+        var later = self
+        later.advance(to: time.time)
+        let answer = try machine.answer(query, from: later, at: time.time)
+        return try time.followsLog && machine.answer(query, from: self, at: time.time) != answer ? .failed(.expiryPending) : answer
+    }
 
     func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let row = existing(try wholeRow(of: HashedKey(key))) else { return nil }
@@ -314,6 +335,7 @@ struct OverlaidRows: Rows {
                 if next.id > position, isStanding(next) { found.append(next) }
                 position = max(position, next.id)
             }
+            try effort.read(page.count)
             if end == .max { break }
             position = end
         }

@@ -29,6 +29,8 @@ final class RowCache {
     func hasStringOrNothing(at key: HashedKey) -> Bool? { entries.index(of: key).map { entries.values[$0].row?.kind == nil } }
 
     func put(_ row: HeldRow?, at key: HashedKey) {
+        // One long value must not evict all others.
+        guard row?.value.count ?? 0 <= max(bytesMax / 4, 1 << 20) else { return entries.index(of: key).map(remove(at:)) ?? () }
         byteCount += row?.value.count ?? 0
         if let index = entries.index(of: key) {
             byteCount -= entries.values[index].row?.value.count ?? 0
@@ -54,8 +56,12 @@ final class RowCache {
         if entries.values[hand].isUsed {
             entries.values[hand].isUsed = false
         } else {
-            byteCount -= Self.entryBytes + entries.keys[hand].count + (entries.values[hand].row?.value.count ?? 0)
-            entries.remove(at: hand)
+            remove(at: hand)
         }
+    }
+
+    private func remove(at index: Int) {
+        byteCount -= Self.entryBytes + entries.keys[index].count + (entries.values[index].row?.value.count ?? 0)
+        entries.remove(at: index)
     }
 }

@@ -27,8 +27,10 @@ struct RowChanges: Sendable {
     private var byKey = KeyMap<RowChange>()
     /// Rows that were made, ascending by id. Some may have been removed again.
     private(set) var made: [(id: UInt64, key: [UInt8])] = []
-    /// The size of the values in memory. The size of the entries would not do, since a short entry may change a long value.
+    /// The size of the changes in memory. The size of the entries would not do, since a short entry may change a long value.
     var valueBytes: Int { rowBytes + elementBytes }
+    /// What the maps and the allocator take for a row or an element.
+    private static let entryBytes: Int = 96
     private var rowBytes = 0
     private var elementBytes = 0
     /// By collection.
@@ -51,14 +53,14 @@ struct RowChanges: Sendable {
 
     mutating func put(_ row: HeldRow, at key: HashedKey, writtenID: UInt64?, isNew: Bool) {
         let earlier = byKey.update(RowChange(row: row, writtenID: writtenID), for: key)
-        rowBytes += row.value.count - (earlier?.row?.value.count ?? 0)
+        rowBytes += row.value.count - (earlier?.row?.value.count ?? 0) + (earlier == nil ? Self.entryBytes : 0)
         if row.expiresAt != nil { hasExpiring = true }
         if isNew { made.append((row.id, key.bytes)) }
     }
 
     mutating func remove(_ key: HashedKey, writtenID: UInt64?) {
         let earlier = byKey.update(RowChange(row: nil, writtenID: writtenID), for: key)
-        rowBytes -= earlier?.row?.value.count ?? 0
+        rowBytes += earlier.map { -($0.row?.value.count ?? 0) } ?? Self.entryBytes
     }
 
     /// The file has the rows now. The elements stay.
@@ -67,7 +69,7 @@ struct RowChanges: Sendable {
     /// An element without a value is gone.
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
         let earlier = elements[collection, default: SortedMap()].update(value, for: place)
-        elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count : 0)
+        elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryBytes : 0)
     }
 
     /// The places of the elements that are gone, by collection.
@@ -82,13 +84,15 @@ struct RowChanges: Sendable {
     mutating func forgetElements(at places: [Bytes], of collection: UInt64) {
         guard let index = elements.index(forKey: collection) else { return }
         for place in places {
-            if let earlier = elements.values[index].removeValue(for: place) { elementBytes -= (earlier?.count ?? 0) + place.count }
+            if let earlier = elements.values[index].removeValue(for: place) {
+                elementBytes -= (earlier?.count ?? 0) + place.count + Self.entryBytes
+            }
         }
     }
 
     mutating func removeElements(of collection: Collection) {
         let dropped = elements.removeValue(forKey: collection.id) ?? SortedMap()
-        for (place, value) in dropped.entries { elementBytes -= place.count + (value?.count ?? 0) }
+        for (place, value) in dropped.entries { elementBytes -= place.count + (value?.count ?? 0) + Self.entryBytes }
         if collection.id <= largestIDBefore { removedCollections.append(collection) }
     }
 

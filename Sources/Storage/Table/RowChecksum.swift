@@ -40,10 +40,13 @@ package enum RowChecksum {
 
     static func of(absentKey key: UInt64, version: UInt64) -> UInt64 { Checksum.combine(Checksum.combine(0, key), version) }
 
+    static func of(deferred id: UInt64, _ bytes: [UInt8]) -> UInt64 { Checksum.combine(Checksum.of(bytes), id) }
+
     /// The table's hash. `rowsHash` is the sum over the rows of its keys.
     package static func of(_ machine: StateMachine, over rowsHash: UInt64) -> UInt64 {
         let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
-        let sessions = machine.sessions.records.reduce(absentKeys) { $0 &+ of($1) }
+        let deferred = machine.deferred.checksums.reduce(absentKeys) { $0 &+ Checksum.combine($1.value, $1.key) }
+        let sessions = machine.sessions.records.reduce(deferred) { $0 &+ of($1) }
         let libraries = machine.libraries.all.reduce(sessions) { $0 &+ of($1) }
         return machine.transfers.all.reduce(libraries) { $0 &+ of($1) }
     }

@@ -1,20 +1,14 @@
 import Rows
 import SQLite
 
-/// Writes changes into a table's `key_values` and `elements`, inside a transaction of the caller.
+/// Writes changes into a table's `key_values` and its elements, inside a transaction of the caller.
 struct RowWriter: ~Copyable {
     private let insert: Statement
     private let update: Statement
     /// For a row that never expires, before and after. It leaves the index of those that expire alone.
     private let updatePersistent: Statement
     private let delete: Statement
-    private let putElement: Statement
-    private let deleteElement: Statement
-    private let deleteElements: Statement
-    private let deleteLater: Statement
-
-    /// The elements of a larger collection are deleted in steps.
-    private static let deletedAtOnceMax: UInt64 = 1000
+    let elements: ElementWriter
 
     init(_ connection: borrowing Connection) throws(SQLiteError) {
         let insert = try connection.prepare(
@@ -27,28 +21,21 @@ struct RowWriter: ~Copyable {
         let updatePersistent = try connection.prepare(
             "UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4 WHERE id = ?5 AND expires_at IS NULL")
         let delete = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
-        let putElement = try connection.prepare(
-            """
-            INSERT INTO elements (place, value, collection, checksum) VALUES (?1, ?2, ?3, ?4)
-            ON CONFLICT DO UPDATE SET value = excluded.value, checksum = excluded.checksum
-            """)
-        let deleteElement = try connection.prepare("DELETE FROM elements WHERE collection = ?2 AND place = ?1")
-        let deleteElements = try connection.prepare("DELETE FROM elements WHERE collection = ?1")
-        let deleteLater = try connection.prepare("INSERT OR IGNORE INTO removed_collections (collection) VALUES (?1)")
+        let elements = try ElementWriter(connection)
         self.insert = insert
         self.update = update
         self.updatePersistent = updatePersistent
         self.delete = delete
-        self.putElement = putElement
-        self.deleteElement = deleteElement
-        self.deleteElements = deleteElements
-        self.deleteLater = deleteLater
+        self.elements = elements
     }
 
     /// Throws `corrupt` if a row is missing that the changes depend on.
     borrowing func write(_ changes: RowChanges, _ connection: borrowing Connection) throws(SQLiteError) {
         // SQLite then frees the pages without reading the rows.
-        if changes.clearsAllRows { try connection.execute("DELETE FROM key_values; DELETE FROM elements; DELETE FROM removed_collections") }
+        if changes.clearsAllRows {
+            try connection.execute(
+                "DELETE FROM key_values; DELETE FROM element_rows; DELETE FROM long_values; DELETE FROM removed_collections")
+        }
         // Deletes come first. A key that was removed and made again has another id, and the table may hold it only once.
         for id in changes.removedIDs {
             try delete.bind(id, at: 1)
@@ -67,37 +54,7 @@ struct RowWriter: ~Copyable {
                 try Self.run(update, row)
             }
         }
-        try writeElements(changes)
-    }
-
-    private borrowing func writeElements(_ changes: RowChanges) throws(SQLiteError) {
-        for collection in changes.removedCollections {
-            let delete = collection.count <= Self.deletedAtOnceMax
-            try delete ? Self.run(deleteElements, collection.id) : Self.run(deleteLater, collection.id)
-        }
-        for (collection, elements) in changes.elements.sorted(by: { $0.key < $1.key }) {
-            for (place, value) in elements.entries {
-                guard let value else {
-                    try deleteElement.binding(place, at: 1) { () throws(SQLiteError) in
-                        try deleteElement.bind(collection, at: 2)
-                        try deleteElement.run()
-                    }
-                    continue
-                }
-                try putElement.binding(place, at: 1) { () throws(SQLiteError) in
-                    try putElement.binding(value, at: 2) { () throws(SQLiteError) in
-                        try putElement.bind(collection, at: 3)
-                        try putElement.bind(Element.checksum(place, value), at: 4)
-                        try putElement.run()
-                    }
-                }
-            }
-        }
-    }
-
-    private static func run(_ statement: borrowing Statement, _ number: UInt64) throws(SQLiteError) {
-        try statement.bind(number, at: 1)
-        try statement.run()
+        try elements.write(changes, connection)
     }
 
     private static func run(_ statement: borrowing Statement, _ row: HeldRow) throws(SQLiteError) {

@@ -18,8 +18,8 @@ struct StoredRow: Hashable, Sendable {
 /// The rows of a table's file. They are read by a connection of their own, so that reads never wait for writes. It is opened for the first look-up: most
 /// replicas of a node with a thousand shards need none.
 final class StoredRows {
-    private let path: String
-    private let vfs: String?
+    let path: String
+    let vfs: String?
     /// Whether the file is memory-mapped, which suits the many look-ups at a start. The danger is that the process ends without a message
     /// if another program truncates a mapped file.
     private var isMapped: Bool
@@ -55,6 +55,12 @@ final class StoredRows {
     func close(at state: TableState) { (reader, closedAt) = (nil, state) }
 
     func beginReading() { isReading = true }
+
+    /// Until `endReading`, look-ups see the file as it is now.
+    func holdPresentState() throws(SQLiteError) {
+        beginReading()
+        _ = try opened().connection.integer("SELECT applied_up_to FROM state")
+    }
 
     func endReading() throws(SQLiteError) {
         isReading = false

@@ -35,6 +35,7 @@ enum TableCheck {
                 problems.append("the row of session \(record.id) does not match its checksum")
             }
             if try AbsentKeyRows.rows(connection) == nil { problems.append(AbsentKeyRows.damage) }
+            if try DeferredRows.rows(connection) == nil { problems.append(DeferredRows.damage) }
             if try LibraryRows.rows(connection) == nil { problems.append(LibraryRows.damage) }
             if try TransferRows.rows(connection) == nil { problems.append(TransferRows.damage) }
         }
@@ -50,6 +51,7 @@ enum TableCheck {
             // Which kind it is makes no difference here.
             if let collection = Collection(kind: .set, bytes: rows.bytes(0)) { missing[collection.id] = collection.hash }
         }
+        for draft in try DeferredRows.rows(connection)?.drafts ?? [] { missing[draft.id] = draft.hash }
         let isRemoved = Set(try connection.rows("SELECT collection FROM removed_collections") { $0.unsigned(0) })
         var problems: [String] = []
         let elements = try connection.prepare("SELECT collection, place, value, checksum FROM elements")

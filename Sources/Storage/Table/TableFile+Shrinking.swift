@@ -4,7 +4,8 @@ import SQLite
 extension TableFile {
     /// A batch waits no longer for such a step than for a step of a snapshot.
     private static let pagesPerStep = 256
-    private static let elementsPerStep = 2000
+    /// A file with no more pages in use returns all free ones in one step.
+    private static let movedAtOnceMax: Int64 = 16_384
 
     enum ShrinkingStep { case notNeeded, hasMore, last }
 
@@ -17,7 +18,8 @@ extension TableFile {
             // A copy that is under way would have to follow each page that moves.
             if backup != nil { return .hasMore }
             guard try gate.isOpen(connection) else { return .notNeeded }
-            try connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
+            try isNearlyEmpty() && !isLowOnSpace
+                ? returnAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
             return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
         } catch {
             // The next batch deals with the obstacle.
@@ -35,13 +37,22 @@ extension TableFile {
         }
         guard backup == nil, try gate.isOpen(connection) else { return true }
         let transaction = try connection.begin()
-        let last = "(SELECT place FROM elements WHERE collection = \(collection) ORDER BY place LIMIT 1 OFFSET \(Self.elementsPerStep))"
-        try connection.execute("DELETE FROM elements WHERE collection = \(collection) AND place < ifnull(\(last), x'ff')")
-        if try connection.integer("SELECT EXISTS (SELECT 1 FROM elements WHERE collection = \(collection))") == 0 {
-            try connection.execute("DELETE FROM removed_collections WHERE collection = \(collection)")
-        }
+        try rows.elements.removeSome(of: UInt64(bitPattern: collection), connection)
         try transaction.commit()
         return true
+    }
+
+    private borrowing func isNearlyEmpty() throws(SQLiteError) -> Bool {
+        let free = try connection.integer("PRAGMA freelist_count") ?? 0
+        let used = try (connection.integer("PRAGMA page_count") ?? 0) - free
+        return used <= min(Self.movedAtOnceMax, free)
+    }
+
+    /// An incremental step searches the list of free pages for each page that it returns, which takes quadratic time in all. A commit
+    /// under `FULL` drops the list as a whole.
+    private borrowing func returnAllFreePages() throws(SQLiteError) {
+        defer { try? connection.execute("PRAGMA auto_vacuum = INCREMENTAL") }
+        try connection.execute("PRAGMA auto_vacuum = FULL")
     }
 
     private borrowing func hasManyFreePages(isLowOnSpace: Bool) throws(SQLiteError) -> Bool {

@@ -9,7 +9,7 @@ struct TableFile: ~Copyable {
     let connection: Connection
     /// The table's state, as of the last commit.
     private(set) var state: TableState
-    private let rows: RowWriter
+    let rows: RowWriter
     private let sessions: SessionRows
     private let updateState: Statement
     /// A checkpoint has made the file durable up to this slot.
@@ -106,11 +106,13 @@ struct TableFile: ~Copyable {
     func machine() throws(StorageError) -> StateMachine {
         let records = try SessionRows.read(connection, path)
         let absentKeys = try AbsentKeyRows.read(connection, path)
+        let deferred = try DeferredRows.read(connection, path)
         let libraries = try LibraryRows.read(connection, path)
         let transfers = try TransferRows.read(connection, path)
         do throws(CodingError) {
             return StateMachine(
-                sessions: try Sessions(records: records), libraries: libraries, transfers: transfers, absentKeys: absentKeys)
+                sessions: try Sessions(records: records), libraries: libraries, transfers: transfers, absentKeys: absentKeys,
+                deferred: deferred)
         } catch {
             throw StorageError(.damaged, "\(path): the sessions can't be read: \(error)")
         }
@@ -158,6 +160,7 @@ struct TableFile: ~Copyable {
             try rows.write(batch.rows, connection)
             try sessions.write(batch.sessions)
             try AbsentKeyRows.write(batch.absentKeys, connection)
+            try DeferredRows.write(batch.deferred, connection)
             if let libraries = batch.libraries { try LibraryRows.write(libraries, connection) }
             if let transfers = batch.transfers { try TransferRows.write(transfers, connection) }
             try batch.state.update(with: updateState)

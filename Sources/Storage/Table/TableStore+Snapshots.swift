@@ -43,6 +43,7 @@ extension TableStore {
                     return oldPath
                 }
                 guard let oldPath else { return }
+                prefetch?.use(path: path)
                 then(oldPath)
                 takeBacklog()
             }

@@ -14,6 +14,8 @@ package final class TableStore: TablePort, Sendable {
     let medium: StorageMedium
     let table: GuardedFile<AppliedTable>
     let writer: TableWriter
+    private let viewReader: ViewReader
+    let prefetch: RowPrefetch?
     private let reportsChanges = Atomic(false)
     /// Whether a flush for `makeDurable` is under way.
     private let isFlushing = Atomic(false)
@@ -24,11 +26,15 @@ package final class TableStore: TablePort, Sendable {
     /// If the table turns out to be damaged, `ledger` abandons it before the process ends.
     init(
         _ table: consuming sending AppliedTable, file: consuming sending TableFile, ledger: LedgerStore, nodeDirectory: String,
-        medium: StorageMedium, executor: any StorageExecutor, writerExecutor: any StorageExecutor, handlers: StorageHandlers
+        medium: StorageMedium, executor: any StorageExecutor, writerExecutor: any StorageExecutor, readerExecutor: any StorageExecutor,
+        handlers: StorageHandlers
     ) {
         self.executor = executor
         self.handlers = handlers
         self.medium = medium
+        let path = table.path
+        prefetch = medium.prefetchPool.map { RowPrefetch(path: path, vfs: medium.vfs, pool: $0) }
+        viewReader = ViewReader(executor: readerExecutor, handlers: handlers)
         let failed: @Sendable (StorageError) -> Void = { error in
             guard error.kind == .damaged else { return handlers.failed(error) }
             ledger.abandonTable(error)
@@ -51,7 +57,9 @@ package final class TableStore: TablePort, Sendable {
         // An election alone must not give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
-        executor.enqueue { [self] in take([.apply(entries)]) }
+        takeSoon(.apply(entries)) {
+            entries.compactMap { if case .command(let bytes) = $0.entry.content { SessionCommand.firstKey(in: bytes) } else { nil } }
+        }
     }
 
     package func findExpired(at time: UInt64, fromStart: Bool) {
@@ -61,10 +69,18 @@ package final class TableStore: TablePort, Sendable {
     package func read(_ queries: [Query], at time: ReadTime) {
         noteUse()
         guard !queries.isEmpty, !readInline(queries, at: time) else { return }
-        executor.enqueue { [self] in take([.read(queries, time)]) }
+        takeSoon(.read(queries, time)) { queries.compactMap(\.keys.all.first) }
+    }
+
+    /// `keys` are those that the work will look up first.
+    private func takeSoon(_ work: TableWork, keys: () -> [Key]) {
+        executor.enqueue { [self] in prefetch?.watching { take([work]) } ?? take([work]) }
+        if let prefetch, prefetch.isWanted { prefetch.fetch(keys()) }
     }
 
     package func dropReads(keeping count: Int) { executor.enqueue { [self] in take([.dropReads(keeping: count)]) } }
+
+    package func dropLongReads(through number: UInt64) { viewReader.drop(through: number) }
 
     package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { atOnce { $0.briefAnswer(query, at: time) } }
 
@@ -139,6 +155,8 @@ package final class TableStore: TablePort, Sendable {
     package func close() {
         table.beginClosing()
         writer.share?.end()
+        viewReader.close()
+        prefetch?.close()
         executor.enqueue { [self] in
             // If a snapshot is about to replace the table, nothing in the table is worth writing.
             let last = table.perform { (table) throws(StorageError) in table.isDirty && !table.isPaused ? table.takeBatch() : nil }
@@ -187,9 +205,25 @@ package final class TableStore: TablePort, Sendable {
             // The batch does not count any more, so memory has room again.
             if after.batch != nil, !table.isWaiting { try perform(table.takeBacklog(), &table, &after) }
             after.needsInterval = table.beginsInterval()
+            // Before `applied`, so that the leader proposes no step too many.
+            if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
+            for (read, view) in table.turns.longReads.takeAdded() { after.continuations.append { [self] in answer(read, from: view) } }
             return after
         }
         if let after { finish(after) }
+    }
+
+    private func answer(_ read: LongReads.Read, from view: TableView) {
+        viewReader.answer(read, from: view) { [self] error in
+            executor.enqueue { [self] in
+                guard !table.isClosing else { return }
+                runWithFollowUp { (table, after) throws(StorageError) in
+                    if let error { throw error }
+                    table.turns.longReads.firstIsDone()
+                    if exchange(&table.waitingReads.awaitsRoom, with: false) { try perform([.waitingReads], &table, &after) }
+                }
+            }
+        }
     }
 
     private func finish(_ after: TableFollowUp) {
@@ -232,7 +266,7 @@ package final class TableStore: TablePort, Sendable {
                 endTurnOfReads(&table, &after)
             case .waitingReads:
                 table.beginTurnOfReads()
-                while !table.haveReadsHadTurn, let (queries, time) = table.waitingReads.first {
+                while !table.haveReadsHadTurn, !table.waitingReads.awaitsRoom, let (queries, time) = table.waitingReads.first {
                     let count = try answer(queries, at: time, &table, &after)
                     table.waitingReads.removeFirst(count)
                 }
@@ -272,7 +306,7 @@ package final class TableStore: TablePort, Sendable {
     private func apply(
         _ entries: [SlottedEntry], isAnswered: Bool, _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) {
-        table.noteChanges(isAnswered && reportsChanges.load(ordering: .relaxed))
+        table.beginApplying(isAnswered: isAnswered, notesChanges: reportsChanges.load(ordering: .relaxed))
         // A snapshot may have replaced the table since, and may include some of the entries.
         let applied = table.appliedUpTo
         let rest = entries.drop { $0.slot <= applied }

@@ -1,5 +1,6 @@
 import Commands
 import Replica
+import Rows
 import ShardState
 
 /// The reads that wait behind a long one, in their order. The table takes them in turns with its other work.
@@ -9,6 +10,8 @@ struct WaitingReads {
     private var start: Int = 0
     /// A `TableWork.waitingReads` is under way.
     var hasTurn: Bool = false
+    /// The first read is long, and `LongReads` has no room for it. No turn is under way until it has.
+    var awaitsRoom: Bool = false
 
     var isEmpty: Bool { start == reads.count }
 
@@ -44,6 +47,16 @@ final class TableEffort {
 
     /// It begins below 0 in a turn of reads, which ends at 0.
     var count: Int = 0
+
+    /// A read throws `TooMuchWork` when `count` passes this.
+    var countMax: Int = .max
+    /// Since the ends of a collection were last looked for.
+    var hasReadRange: Bool = false
+
+    func read(_ work: Int) throws(TooMuchWork) {
+        count += work
+        if count > countMax { throw TooMuchWork() }
+    }
 
     func add(_ answer: Outcome) { count += 1 + answer.byteCount / Self.bytesOfUnit }
 

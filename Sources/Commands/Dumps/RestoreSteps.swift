@@ -1,0 +1,75 @@
+import RDB
+import Rows
+
+/// Stores a valid `FlatCollection` in steps. `progress.count` of its elements are in the draft.
+struct RestoreSteps {
+    let collection: FlatCollection
+    let key: Key
+    let expiry: Expiry
+
+    /// Returns whether the key has the collection now.
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, slot: UInt64) throws -> Bool {
+        let (strings, numbers) = (collection.strings, collection.numbers)
+        guard collection.kind != .sortedSet else {
+            return try SortedSetDraft.proceed(&progress, for: key, expiry: expiry, on: &rows, slot: slot) { draft, progress, rows in
+                try Self.forEach(below: strings.count, &progress, work: Work.lookUp + Work.write) { index in
+                    let (subkey, score) = (MemberSubkey.of(strings[index]), Score(operand: numbers[index]))
+                    let old = try rows.element(subkey, of: draft.set.header).map(Score.init(bytes:))
+                    if old?.number != score.number { try draft.put(score, at: subkey, insteadOf: old, in: &rows) }
+                }
+            } != nil
+        }
+        var draft = OpenCollection(draft: progress, collection.kind, for: key, in: &rows)
+        let isDone: Bool =
+            switch collection.kind {
+            case .hash: try addFields(to: &draft, &progress, in: &rows)
+            case .stream: try addEntries(to: &draft, &progress, in: &rows)
+            case .list:
+                try Self.forEach(below: strings.count, &progress, work: Work.write) { try draft.push(strings[$0], at: .right, in: &rows) }
+            case .set, .sortedSet:
+                try Self.forEach(below: strings.count, &progress, work: Work.lookUp + Work.write) {
+                    try draft.addMember(strings[$0], in: &rows)
+                }
+            }
+        progress.draft = draft.header
+        if isDone { try draft.finishDraft(in: &rows, expiry: expiry, slot: slot) }
+        return isDone
+    }
+
+    /// Passes on the next indexes. Returns whether they were the last.
+    private static func forEach(below end: Int, _ progress: inout WriteProgress, work: Int, _ body: (Int) throws -> Void) rethrows -> Bool {
+        let indexes = progress.count..<min(end, progress.count + progress.affordable(work))
+        for index in indexes { try body(index) }
+        (progress.count, progress.room) = (indexes.upperBound, progress.room - indexes.count * work)
+        return progress.count == end
+    }
+
+    private func addFields(to hash: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
+        let (strings, times) = (collection.strings, collection.numbers)
+        let work = times.isEmpty ? Work.lookUp + Work.write : OpenCollection.fieldExpiryWork
+        return try Self.forEach(below: strings.count / 2, &progress, work: work) { index in
+            let field = MemberSubkey.of(strings[2 * index])
+            try hash.putField(strings[2 * index + 1], at: field, insteadOf: rows.element(field, of: hash.header), in: &rows)
+            if !times.isEmpty, times[index] > 0 { try hash.setExpiry(UInt64(times[index]), ofFieldAt: field, in: &rows) }
+        }
+    }
+
+    /// `progress.numbers` say where the next entry begins in the numbers and in the strings. The groups come in the last step.
+    private func addEntries(to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
+        let starts = progress.numbers.map { Int(clamping: $0) }
+        var reader = FlatStreamReader(
+            numbers: collection.numbers.dropFirst(starts.first ?? 0), strings: collection.strings.dropFirst(starts.last ?? 0))
+        if starts.isEmpty {
+            let (last, removed, addedCount) = try (reader.id(), reader.id(), reader.count())
+            stream.header.streamState = StreamState(last: last, addedCount: addedCount, removed: removed, groupCount: 0)
+            stream.header.count = try reader.count()
+        }
+        let isLast = try Self.forEach(below: Int(clamping: stream.header.count), &progress, work: 2 * Work.write) { _ in
+            let entry = try reader.entry()
+            try stream.put(StreamFields.bytes(entry.fields), at: StreamSubkey.entry(entry.id), insteadOf: nil, in: &rows)
+        }
+        progress.numbers = [UInt64(reader.numbers.startIndex), UInt64(reader.strings.startIndex)]
+        if isLast { try rows.addGroups(reader.groups(), to: &stream) }
+        return isLast
+    }
+}

@@ -1,0 +1,45 @@
+import Rows
+
+/// How sets and sorted sets are combined. The numbers are part of the log's format. A source is nil if its key does not exist.
+enum SetOperation: Int64, Hashable, Sendable {
+    case union = 0
+    case intersection = 1
+    case difference = 2
+
+    /// As in `SINTER` and `ZINTERSTORE`.
+    var word: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
+
+    /// The sources among whose members the result is found.
+    func scanned(of sources: [Collection?]) -> [(index: Int, source: Collection)] {
+        let existing = sources.enumerated().compactMap { index, source in source.map { (index: index, source: $0) } }
+        return switch self {
+        case .union: existing
+        case .intersection: existing.count < sources.count ? [] : existing.min { $0.source.count < $1.source.count }.map { [$0] } ?? []
+        case .difference: existing.first?.index == 0 ? [existing[0]] : []
+        }
+    }
+
+    /// Whether the result has a member of the scanned source at `index`.
+    func includes(_ subkey: Bytes, of sources: [Collection?], at index: Int, in rows: some ReadableRows) throws -> Bool {
+        guard self != .union else { return true }
+        for case (let other, let source?) in sources.enumerated() where other != index {
+            if try (rows.element(subkey, of: source) != nil) != (self == .intersection) { return false }
+        }
+        return true
+    }
+
+    /// Passes on the next members of the scanned sources, of which `progress.count` are done. Returns false if more steps are needed.
+    func scanSources<Base: Rows>(
+        _ sources: [Collection?], _ progress: inout WriteProgress, in rows: inout Base, _ body: (Element, Int, inout Base) throws -> Void
+    ) throws -> Bool {
+        let work = Work.write + Work.lookUp * (self == .union ? 1 : sources.count)
+        for (index, source) in scanned(of: sources).dropFirst(progress.count) {
+            let (page, isLast) = try progress.page(of: MemberSubkey.all, source, in: rows, work: work)
+            for member in page { try body(member, index, &rows) }
+            guard isLast else { return false }
+            progress.count += 1
+            if progress.room <= 0 { return false }
+        }
+        return true
+    }
+}

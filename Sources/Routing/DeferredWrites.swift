@@ -1,0 +1,66 @@
+import Commands
+import Paxos
+import Replica
+import ShardState
+
+/// A client's writes that have their place in the log, and whose outcomes come later. They have left their session's window, so that the
+/// writes behind them go on. They time out only if the leader does not confirm them for that long.
+struct DeferredWrites {
+    typealias Completion = (ServiceReply) -> Void
+
+    private var writes: [CommandID: (completion: Completion, deadline: Instant)] = [:]
+    private let timeout: TimeSpan
+    /// When the leader is next asked for them.
+    private(set) var deadline: Instant = .distantFuture
+
+    init(timeout: TimeSpan) { self.timeout = timeout }
+
+    var count: Int { writes.count }
+    private var interval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
+
+    mutating func add(_ id: CommandID, at now: Instant, completion: @escaping Completion) {
+        writes[id] = (completion, now + timeout)
+        deadline = min(deadline, now + interval)
+    }
+
+    /// Returns the completion that has to get the outcome, if it is the write's final one.
+    mutating func received(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {
+        switch outcome {
+        case .failed(.deferred): writes[id]?.deadline = now + timeout
+        // These are about a copy of the command.
+        case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
+        default: return writes.removeValue(forKey: id)?.completion
+        }
+        return nil
+    }
+
+    /// Call it at the deadline. Returns the writes to ask for, and the completions of those that have timed out.
+    mutating func review(at now: Instant) -> (open: [CommandID], overdue: [Completion]) {
+        let ids = writes.keys.sorted()
+        let overdue = ids.filter { writes[$0]?.deadline ?? now <= now }.compactMap { writes.removeValue(forKey: $0)?.completion }
+        deadline = writes.isEmpty ? .distantFuture : now + interval
+        return (ids.filter { writes[$0] != nil }, overdue)
+    }
+}
+
+extension Query {
+    /// How it is read in the log's order, behind the deferred commands that lock it. Nil if it has to be tried again instead: a read of unnamed
+    /// keys would hold up all writes, and `WATCH` needs the leader.
+    var inLog: Transaction? {
+        switch self {
+        case .get: Transaction(conditions: [], commands: [.query(self)])
+        case .read(let read) where !read.hasKeyPatterns: Transaction(conditions: [], commands: [.query(self)])
+        case .transaction(let transaction):
+            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.inLog != nil } else { false } } ? transaction : nil
+        default: nil
+        }
+    }
+
+    /// The reply to this query, from that to `inLog`.
+    func reply(ofLogged reply: ServiceReply) -> ServiceReply {
+        if case .transaction = self { return reply.ofLoggedRead }
+        return if case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first { .outcome(first) } else {
+            reply.ofLoggedRead
+        }
+    }
+}

@@ -1,0 +1,27 @@
+/// What work on rows costs. A unit is about a microsecond. Where a command stops between two steps follows from these numbers, so they are part
+/// of the log's format.
+package enum Work {
+    package static let lookUp: Int = 4
+    package static let write: Int = 6
+    private static let bytesOfUnit: Int = 512
+
+    package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesOfUnit }
+    package static func ofReading(_ element: Element) -> Int { 1 + ofBytes(element.subkey.count + element.value.count) }
+}
+
+/// Rows that have a `WorkLimit` throw this once it is used up.
+package struct TooMuchWork: Error {
+    package init() {}
+}
+
+/// It is a class, since reads can't change their rows.
+package final class WorkLimit {
+    package var room: Int
+
+    package init(_ room: Int) { self.room = room }
+
+    package func spend(_ work: Int) throws(TooMuchWork) {
+        room -= work
+        if room < 0 { throw TooMuchWork() }
+    }
+}

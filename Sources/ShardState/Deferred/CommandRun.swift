@@ -1,0 +1,108 @@
+import Commands
+import Rows
+
+/// One turn of a command: as much of it as `room` allows.
+struct CommandRun {
+    private let command: SessionCommand
+    /// The command's own. Its keys get it as their version, whichever entry carries the work out.
+    private let slot: UInt64
+    private(set) var progress: CommandProgress
+    private(set) var room: Int
+
+    init(_ command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, room: Int) {
+        (self.command, self.slot, self.progress, self.room) = (command, slot, progress, room)
+    }
+
+    /// Nil if the command needs more steps. `step` is the slot of the present entry.
+    mutating func proceed<Base: Rows>(
+        at step: UInt64, _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws -> Outcome? {
+        let (now, isFirst) = (rows.time, exchange(&progress.lastStep, with: step) == 0)
+        defer { rows.advance(to: now) }
+        Self.setTime(of: &rows, to: progress.time)
+        if isFirst, let outcome = try performIfShort(&interpreter, on: &rows, report: report) {
+            if step != slot { try report(.wrote(command.mutation, slot: slot, isLast: true), &rows) }
+            return outcome
+        }
+        interpreter.followRules(of: command)
+        defer { interpreter.followRules(of: nil) }
+        switch command.mutation {
+        case .write(let write):
+            let outcome = try proceed(write, &interpreter, on: &rows)
+            // Most commands finish in their own entry, and need no report.
+            if step != slot || outcome == nil { try report(.wrote(command.mutation, slot: slot, isLast: outcome != nil), &rows) }
+            return outcome
+        case .transaction(let transaction): return try proceed(transaction, &interpreter, on: &rows, report: report)
+        default: preconditionFailure("only writes and transactions take steps")
+        }
+    }
+
+    private static func setTime(of rows: inout some Rows, to time: UInt64) {
+        rows.forgetTime()
+        rows.advance(to: time)
+    }
+
+    /// Nil for a write, which finds out by itself whether it is short.
+    private mutating func performIfShort<Base: Rows>(
+        _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws -> Outcome? {
+        // A write without a limit in its entry has the rules of an earlier release, or is always short.
+        if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation) { return nil }
+        let limit = WorkLimit(room)
+        defer { room = limit.room - 2 * Work.lookUp - Work.write }
+        guard case .transaction(let transaction) = command.mutation, command.workMax != nil else {
+            return try interpreter.perform(command, slot: slot, on: &rows, limit: command.workMax == nil ? nil : limit)
+        }
+        let absentKeys = interpreter.absentKeys
+        do {
+            return try interpreter.perform(command, slot: slot, on: &rows, limit: limit)
+        } catch is TooMuchWork {
+            interpreter.absentKeys = absentKeys
+            if transaction.isPipelinedRead {
+                try report(.read(LongRead(command: command, interpreter: interpreter)), &rows)
+                return .failed(.deferred)
+            }
+            let bytesMax = command.answerBytesMax.map(Int.init) ?? .max
+            guard Interpreter.hasShortAnswers(transaction, within: bytesMax) else {
+                return try interpreter.perform(command, slot: slot, on: &rows)
+            }
+            // Its conditions hold, and its keys are locked from here on. The attempt has used up this turn.
+            progress.time = transaction.premises?.time ?? progress.time
+            return nil
+        }
+    }
+
+    private mutating func proceed(_ write: AnyWrite, _ interpreter: inout Interpreter, on rows: inout some Rows) throws -> Outcome? {
+        progress.write.room = room
+        let outcome = try interpreter.proceed(write, &progress.write, slot: slot, on: &rows)
+        room = exchange(&progress.write.room, with: 0)
+        if outcome != nil { try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows) }
+        return outcome
+    }
+
+    private mutating func proceed<Base: Rows>(
+        _ transaction: Transaction, _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws -> Outcome? {
+        for part in transaction.commands[progress.doneCount...] {
+            guard room > 0 else { return nil }
+            let outcome: Outcome?
+            switch part {
+            case .query(let query): (outcome, room) = (try interpreter.answer(query, from: rows, at: rows.time), room - Work.lookUp)
+            case .mutation(.write(let write)):
+                // In steps such a pop may take other elements than its script has seen.
+                if write.mayAnswerManyElements {
+                    (outcome, room) = (try interpreter.perform(write, slot: slot, on: &rows), room - 16 * Work.write)
+                    try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
+                } else {
+                    outcome = try proceed(write, &interpreter, on: &rows)
+                }
+                try report(.wrote(.write(write), slot: slot, isLast: outcome != nil), &rows)
+            case .mutation: preconditionFailure("a transaction has no other mutations than writes")
+            }
+            guard let outcome else { return nil }
+            if transaction.reply == nil { progress.outcomes.append(outcome) }
+            (progress.doneCount, progress.write) = (progress.doneCount + 1, WriteProgress(room: 0))
+        }
+        return transaction.reply.map { .value($0) } ?? .transaction(progress.outcomes)
+    }
+}

@@ -1,0 +1,66 @@
+import Commands
+import Hashing
+import Rows
+
+/// A command that has its place in the log's order and is not finished (docs/protocol.md, "Long commands").
+struct DeferredCommand: Sendable {
+    let slot: UInt64
+    let command: SessionCommand
+    let footprint: Footprint
+    /// Of the command's byte form. It may be long, and never changes.
+    let checksum: UInt64
+    var progress: CommandProgress
+
+    init(_ command: SessionCommand, slot: UInt64, _ progress: CommandProgress, footprint: Footprint? = nil, checksum: UInt64? = nil) {
+        (self.command, self.slot, self.progress) = (command, slot, progress)
+        self.footprint = footprint ?? Footprint(.mutation(command.mutation))
+        self.checksum = checksum ?? Checksum.of(command.bytes)
+    }
+
+    /// Whether keys come and go between its steps. Any other command makes its key in its first step or its last, and then keeps it.
+    var changesKeySet: Bool { if case .transaction = command.mutation { true } else { footprint.writesSeveral } }
+}
+
+/// How far a command has come.
+struct CommandProgress: Hashable, Sendable {
+    /// The log's time at the command's slot. All of its steps are as of that time.
+    var time: UInt64
+    /// The slot of its last step; 0 while it waits for earlier commands.
+    var lastStep: UInt64 = 0
+    /// For a transaction: how many of its commands are done, and their outcomes unless it has a script's reply.
+    var doneCount: Int = 0
+    var outcomes: [Outcome] = []
+    var write: WriteProgress = WriteProgress(room: 0)
+}
+
+/// The byte form: the last step u64, big-endian; the time u64; the count of done commands as a varint; their outcomes; the write's progress.
+extension CommandProgress: ByteForm {
+    var byteCount: Int { write.byteCount + 16 * outcomes.count + 32 }
+
+    func write(to writer: inout ByteWriter) {
+        writer.writeBigEndian(lastStep)
+        writer.write(time)
+        writer.writeVarint(UInt64(doneCount))
+        writer.write(list: outcomes) { $1.write(to: &$0) }
+        write.write(to: &writer)
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        (lastStep, time, doneCount) = (try reader.readBigEndian(), try reader.read(), Int(clamping: try reader.readVarint()))
+        (outcomes, write) = (try reader.readList(Outcome.init(from:)), try WriteProgress(from: &reader))
+    }
+}
+
+/// Names a command by its session.
+package struct CommandID: Hashable, Comparable, Sendable {
+    package let session: SessionID
+    package let sequence: UInt64
+
+    package init(session: SessionID, sequence: UInt64) { (self.session, self.sequence) = (session, sequence) }
+
+    package static func < (left: CommandID, right: CommandID) -> Bool { (left.session, left.sequence) < (right.session, right.sequence) }
+}
+
+extension SessionCommand {
+    package var id: CommandID { CommandID(session: session, sequence: sequence) }
+}

@@ -1,0 +1,174 @@
+import Commands
+import Hashing
+package import Rows
+
+/// A shard's long commands, and those that wait for them (docs/protocol.md, "Long commands"). They are replicated state beside its rows.
+///
+/// The log's order stays the order in which commands take effect: a command begins only once no earlier one overlaps it.
+package struct DeferredCommands: Sendable {
+    /// A row of the table's `deferred`.
+    package struct Record: Sendable {
+        /// Four times the command's slot, plus its `Part`.
+        package let id: UInt64
+        /// Nil if the row is gone.
+        package let bytes: Bytes?
+    }
+
+    private enum Part: UInt64 { case command, progress, outcome }
+
+    /// More than the gateways of eight nodes admit.
+    private static let countMax: Int = 49_152
+    private static let bytesMax: Int = 256 << 20
+
+    /// Those that have begun. None overlaps another one.
+    private var running: [DeferredCommand] = []
+    /// Ascending by slot.
+    private var waiting: [DeferredCommand] = []
+    private var waitingFootprint: Footprint = Footprint()
+    private var byteCount: Int = 0
+    /// False while it is known that all waiting commands have to go on waiting.
+    private var mayRelease: Bool = false
+    var outcomes: DeferredOutcomes = DeferredOutcomes()
+
+    package init() {}
+
+    package var isIdle: Bool { running.isEmpty && waiting.isEmpty }
+    var isFull: Bool { running.count + waiting.count >= Self.countMax || byteCount >= Self.bytesMax }
+
+    /// Collections that are being built, and have no key yet.
+    package var drafts: [Collection] { running.compactMap(\.progress.write.draft) }
+
+    // MARK: Locks
+
+    private func contains(where isConcerned: (Footprint) -> Bool) -> Bool {
+        running.contains { isConcerned($0.footprint) } || isConcerned(waitingFootprint)
+    }
+
+    func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) }
+    func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } }
+    package func use(_ key: Key) -> Bool { !isIdle && contains { $0.uses(key) } }
+
+    /// Whether the rows can't answer a query at the moment. With `passesWaiting` the answer may lack commands that have not begun.
+    package func lock(_ query: Query, passesWaiting: Bool = false) -> Bool {
+        guard !isIdle else { return false }
+        switch query {
+        case .transaction(let transaction):
+            let parts = transaction.commands.compactMap { if case .query(let part) = $0 { part } else { nil } }
+            return (parts + [.modifiedSlots(keys: transaction.conditions.map(\.key))]).contains { lock($0, passesWaiting: passesWaiting) }
+        // A script may go on to write what it reads.
+        case .rows(let keys): return keys.contains(where: use)
+        case .keySet: return true
+        // A split copies any state, and follows its changes.
+        case .scan(_, _, _, _, in: nil): return false
+        case .scan(_, _, _, _, let database?), .randomKey(_, let database): return changeKeySet(of: database)
+        case .count: return changeKeySet(of: .first)
+        case .databaseSizes: return changeKeySet(of: nil)
+        case .read(let wait as AwaitElements) where wait.isHint: return false
+        default:
+            let footprint = Footprint(.query(query))
+            return passesWaiting ? running.contains { $0.footprint.overlaps(footprint) } : overlap(footprint)
+        }
+    }
+
+    private func changeKeySet(of database: Database?) -> Bool { running.contains { $0.changesKeySet && $0.footprint.writes(in: database) } }
+
+    // MARK: Turns
+
+    mutating func add(_ command: DeferredCommand) {
+        byteCount += command.command.byteCount
+        keep(command)
+    }
+
+    private mutating func keep(_ command: DeferredCommand) {
+        guard command.progress.lastStep == 0 else { return running.append(command) }
+        waiting.append(command)
+        waitingFootprint.formUnion(command.footprint)
+    }
+
+    /// Gives a turn to the running command that has had none for longest. `turn` returns whether that has finished it.
+    mutating func continueOne(_ turn: (inout DeferredCommand) throws -> Bool) rethrows {
+        let next = running.indices.min {
+            (running[$0].progress.lastStep, running[$0].slot) < (running[$1].progress.lastStep, running[$1].slot)
+        }
+        guard var command = next.map({ running.remove(at: $0) }) else { return }
+        guard try turn(&command) else { return running.append(command) }
+        byteCount -= command.command.byteCount
+        mayRelease = true
+    }
+
+    /// Begins the waiting commands that overlap no earlier one, in their order. `turn` returns nil if the step has no more room.
+    mutating func beginWaiting(_ turn: (inout DeferredCommand) throws -> Bool?) rethrows {
+        guard exchange(&mayRelease, with: false) else { return }
+        waitingFootprint = Footprint()
+        for var command in exchange(&waiting, with: []) {
+            if !mayRelease, !overlap(command.footprint) {
+                let isFinished = try turn(&command)
+                mayRelease = isFinished == nil
+                if isFinished == true {
+                    byteCount -= command.command.byteCount
+                    continue
+                }
+            }
+            keep(command)
+        }
+    }
+
+    /// For each command its outcome, which is `deferred` until it has finished. Nil if the shard knows nothing of it.
+    func outcomes(of ids: [CommandID]) -> [Bytes?] {
+        let pending = Outcome.failed(.deferred).bytes
+        let known = (running + waiting).map { ($0.command.id, pending) } + outcomes.all.map { ($0.id, $0.outcome) }
+        let byID = Dictionary(known) { $1 }
+        return ids.map { byID[$0] }
+    }
+
+    // MARK: Records
+
+    private func forEachRecord(_ body: (_ id: UInt64, _ checksum: UInt64, _ bytes: () -> Bytes) -> Void) {
+        for deferred in [running, waiting].joined() {
+            let progress = deferred.progress.bytes
+            body(4 * deferred.slot + Part.command.rawValue, deferred.checksum) { deferred.command.bytes }
+            body(4 * deferred.slot + Part.progress.rawValue, Checksum.of(progress)) { progress }
+        }
+        for kept in outcomes.all { body(4 * kept.slot + Part.outcome.rawValue, kept.checksum) { kept.bytes } }
+    }
+
+    /// The checksum of each record's bytes, by its id.
+    package var checksums: [UInt64: UInt64] {
+        var all: [UInt64: UInt64] = [:]
+        forEachRecord { id, checksum, _ in all[id] = checksum }
+        return all
+    }
+
+    /// What differs from the records with the checksums `written`, ascending by id. Those become the present ones.
+    package func takeChanges(since written: inout [UInt64: UInt64]) -> [Record] {
+        var (gone, changed) = (exchange(&written, with: [:]), [Record]())
+        forEachRecord { id, checksum, bytes in
+            written[id] = checksum
+            if gone.removeValue(forKey: id) != checksum { changed.append(Record(id: id, bytes: bytes())) }
+        }
+        return (changed + gone.keys.map { Record(id: $0, bytes: nil) }).sorted { $0.id < $1.id }
+    }
+
+    /// Takes the bytes of all records, by their ids.
+    package init(records: [UInt64: Bytes]) throws(CodingError) {
+        var kept: [DeferredOutcomes.Kept] = []
+        for (id, bytes) in records.sorted(by: { $0.key < $1.key }) {
+            switch Part(rawValue: id % 4) {
+            case .command:
+                guard let progress = records[id + Part.progress.rawValue] else { throw .malformed("a deferred command without progress") }
+                let (command, checksum) = (try SessionCommand(bytes: bytes), Checksum.of(bytes))
+                add(DeferredCommand(command, slot: id / 4, try CommandProgress(bytes: progress), checksum: checksum))
+            case .progress: break
+            case .outcome: kept.append(try DeferredOutcomes.Kept(slot: id / 4, bytes: bytes))
+            case nil: throw .malformed("a part of a deferred command")
+            }
+        }
+        outcomes.add(kept)
+        mayRelease = true
+    }
+}
+
+extension DeferredCommands: Hashable {
+    package static func == (left: DeferredCommands, right: DeferredCommands) -> Bool { left.checksums == right.checksums }
+    package func hash(into hasher: inout Hasher) { hasher.combine(checksums) }
+}

@@ -1,0 +1,67 @@
+import Commands
+import Hashing
+import Rows
+
+/// The outcomes of deferred commands that have finished lately, for nodes that have missed them. Their sessions only keep that they were
+/// deferred, so that later commands need not wait.
+struct DeferredOutcomes: Sendable {
+    struct Kept: Sendable {
+        let slot: UInt64
+        let id: CommandID
+        /// That of the step which has finished it.
+        let stamp: UInt64
+        /// The outcome's byte form.
+        let outcome: Bytes
+        let checksum: UInt64
+    }
+
+    private static let countMax: Int = 4096
+    private static let bytesMax: Int = 8 << 20
+    /// A node asks once a second.
+    private static let millisecondsMax: UInt64 = 60_000
+
+    /// Ascending by stamp, and then by slot.
+    private(set) var all: [Kept] = []
+
+    var isEmpty: Bool { all.isEmpty }
+
+    /// The oldest ones make room.
+    mutating func add(_ more: [Kept]) {
+        guard !more.isEmpty else { return }
+        all += more.filter { $0.outcome.count <= Self.bytesMax }
+        all.sort { ($0.stamp, $0.slot) < ($1.stamp, $1.slot) }
+        var (start, byteCount) = (0, all.reduce(0) { $0 + $1.outcome.count })
+        while all.count - start > Self.countMax || byteCount > Self.bytesMax {
+            byteCount -= all[start].outcome.count
+            start += 1
+        }
+        all.removeFirst(start)
+    }
+
+    mutating func forgetOld(at stamp: UInt64) { all.removeFirst(all.prefix { $0.stamp &+ Self.millisecondsMax < stamp }.count) }
+}
+
+/// The byte form: session, sequence and stamp, each u64, and the outcome to the end.
+extension DeferredOutcomes.Kept {
+    init(_ outcome: Outcome, of id: CommandID, slot: UInt64, stamp: UInt64) {
+        let bytes = outcome.bytes
+        self.init(slot: slot, id: id, stamp: stamp, outcome: bytes, checksum: Checksum.of(Self.bytes(id, stamp, bytes)))
+    }
+
+    init(slot: UInt64, bytes: Bytes) throws(CodingError) {
+        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in
+            let id = CommandID(session: SessionID(rawValue: try reader.read()), sequence: try reader.read())
+            return Self(
+                slot: slot, id: id, stamp: try reader.read(), outcome: try reader.read(raw: reader.remaining), checksum: Checksum.of(bytes))
+        }
+    }
+
+    var bytes: Bytes { Self.bytes(id, stamp, outcome) }
+
+    private static func bytes(_ id: CommandID, _ stamp: UInt64, _ outcome: Bytes) -> Bytes {
+        var writer = ByteWriter(capacity: 24 + outcome.count)
+        for number in [id.session.rawValue, id.sequence, stamp] { writer.write(number) }
+        writer.write(raw: outcome)
+        return writer.bytes
+    }
+}

@@ -1,0 +1,20 @@
+package import Commands
+package import Rows
+
+/// What a state machine tells its owner in the middle of an entry, while the rows are as the event has left them.
+package enum Turn {
+    /// A write of the command at `slot` has changed some rows. With `isLast` that write is complete.
+    case wrote(Mutation, slot: UInt64, isLast: Bool)
+    /// A deferred command has finished.
+    case finished(CommandID, Outcome)
+    /// The reads of this command are too long for the log. Whoever needs their outcome answers them from a copy of the present rows.
+    case read(LongRead)
+}
+
+/// A transaction that only reads, with the state in which the log has placed it.
+package struct LongRead: Sendable {
+    package let command: SessionCommand
+    let interpreter: Interpreter
+
+    package func outcome(from rows: some ReadableRows) throws -> Outcome { try interpreter.answer(pipelined: command, from: rows) }
+}

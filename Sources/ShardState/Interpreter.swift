@@ -1,0 +1,265 @@
+import Commands
+import Rows
+
+/// Says what commands do with a shard's rows, and with the replicated state beside them. `StateMachine` decides whether and when.
+struct Interpreter: Hashable, Sendable {
+    private(set) var libraries: FunctionLibraries
+    private(set) var transfers: KeyTransfers
+    var absentKeys: AbsentKeys
+    /// Every replica of a shard must have the same.
+    private let valueBytesMax: Int
+    // Replicas of release 0.2.0 must get the same result from an entry that they can read. So the entry itself says which rules hold
+    // (docs/protocol.md, "Sizes"). These two change only while an entry is applied.
+    private var isSecondLevel: Bool = false
+    private var answerBytesMax: Int = .max
+
+    init(libraries: FunctionLibraries, transfers: KeyTransfers, absentKeys: AbsentKeys, valueBytesMax: Int) {
+        (self.libraries, self.transfers, self.absentKeys, self.valueBytesMax) = (libraries, transfers, absentKeys, valueBytesMax)
+    }
+
+    // MARK: Mutations
+
+    /// Nil stands for no entry.
+    mutating func followRules(of command: SessionCommand?) {
+        isSecondLevel = command.map { $0.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: $0.mutation.kind) } ?? false
+        answerBytesMax = command?.answerBytesMax.map(Int.init) ?? .max
+    }
+
+    func serves(_ mutation: Mutation) -> Bool { transfers.servesAll || transfers.serves(.mutation(mutation)) }
+
+    /// Carries out a whole command at once. With a `limit`, a transaction that exceeds it changes no row, and throws `TooMuchWork`.
+    mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows, limit: WorkLimit? = nil) throws -> Outcome {
+        followRules(of: command)
+        defer { followRules(of: nil) }
+        guard serves(command.mutation) else { return .failed(.keysElsewhere) }
+        let largestID = rows.largestID
+        let outcome = try perform(command.mutation, slot: slot, on: &rows, limit: limit)
+        if rows.largestID != largestID { try absentKeys.forgetWritten(by: command.mutation, in: rows) }
+        return outcome
+    }
+
+    private mutating func perform(_ mutation: Mutation, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
+        switch mutation {
+        case .write(let write) where !isSecondLevel && write.mayAnswerManyElements:
+            // A command whose answer could not reach its client changes nothing. Otherwise a pop would lose the elements that it took.
+            let (outcome, changes) = try stage(over: rows) { try perform(write, slot: slot, on: &$0) }
+            guard outcome.byteCount <= answerBytesMax else { return .failed(.answersTooLarge) }
+            try changes.commit(to: &rows, slot: slot)
+            return outcome
+        case .write(let write): return try perform(write, slot: slot, on: &rows)
+        case .transaction(let transaction): return try perform(transaction, slot: slot, on: &rows, limit: limit)
+        case .procedure: return .transaction(nil)
+        case .changeLibraries(let change): return libraries.apply(change)
+        case .transfer(.libraries(let attempt, let change)) where transfers.isCopying(attempt): return libraries.apply(change)
+        case .transfer(let command):
+            let outcome = try transfers.perform(command, slot: slot, on: &rows)
+            absentKeys.receive(command, outcome)
+            return outcome
+        case .removeExpired(let keys):
+            return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, workMax: limit?.room))
+        case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ (transfers.incoming?.slotsBefore ?? 0), in: rows)
+        // `StateMachine` has carried out the first three, and the owner of the table compares the hashes.
+        case .openSession, .keepSession, .step, .compareTables, .compareRows: return .done
+        }
+    }
+
+    /// A log, a transaction and a script all carry out writes through this.
+    func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
+        let context = context(slot: slot, now: rows.time)
+        do { return try write.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
+    }
+
+    /// One step of a write. Nil if more have to follow.
+    func proceed(_ write: AnyWrite, _ progress: inout WriteProgress, slot: UInt64, on rows: inout some Rows) throws -> Outcome? {
+        let context = context(slot: slot, now: rows.time)
+        do {
+            guard write.mayAnswerManyElements else { return try write.proceed(&progress, on: &rows, in: context) }
+            // A pop in several steps knows the size of its answer before it removes anything.
+            let (outcome, changes) = try stage(over: rows) { try write.proceed(&progress, on: &$0, in: context) }
+            if let outcome, outcome.byteCount > answerBytesMax { return .failed(.answersTooLarge) }
+            try changes.commit(to: &rows, slot: slot)
+            return outcome
+        } catch is WrongKind {
+            return .failed(.wrongKind)
+        }
+    }
+
+    func context(slot: UInt64 = 0, now: UInt64) -> OperationContext {
+        OperationContext(slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, answerBytesMax: answerBytesMax)
+    }
+
+    private func stage<Result>(over rows: some Rows, _ body: (inout StagedRows) throws -> Result) rethrows -> (Result, StagedChanges) {
+        var staged = StagedRows(over: rows)
+        return (try body(&staged), staged.changes)
+    }
+
+    /// A key may have been written again since the leader found it (docs/protocol.md, "Expiry").
+    private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, workMax: Int?) throws -> Int64 {
+        var (count, progress) = (Int64(0), WriteProgress(room: workMax ?? .max))
+        for key in keys {
+            if let state = try rows.state(of: key) {
+                // Of a hash, only some fields may have expired. If some of them stay, its row is due again.
+                guard state.kind == .hash, try workMax == nil || rows.leaveFewDueFields(of: key, &progress, slot: slot) else { continue }
+                try rows.removeDueFields(of: key, slot: slot)
+            } else {
+                _ = try rows.remove(key)
+                count += 1
+            }
+        }
+        return count
+    }
+
+    // MARK: Queries
+
+    /// Answers from the current rows. Throws only the errors of `rows`. `time` is the group's, and only counts for how long a key will live.
+    func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
+        guard transfers.servesAll || transfers.serves(.query(query)) else { return .failed(.keysElsewhere) }
+        do { return try answerServed(query, from: rows, at: time) } catch is WrongKind { return .failed(.wrongKind) }
+    }
+
+    private func answerServed(_ query: Query, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
+        switch query {
+        case .get(let key): return .value(try rows.value(of: key))
+        case .read(let read): return try read.answer(from: rows, in: context(now: max(time, rows.time)))
+        case .scan(let after, let count, let pattern, let kind, let database):
+            return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
+        case .count: return .integer(keyspace(rows).size(of: .first))
+        case .databaseSizes: return .integers((0..<Int64(Database.count)).compactMap { Database($0).map(keyspace(rows).size) })
+        case .randomKey(let seed, let database): return .value(try keyspace(rows).randomKey(seed: seed, in: database))
+        case .modifiedSlots(let keys): return .integers(try keys.map { Int64(clamping: try version(of: $0, in: rows)) })
+        case .transaction(let transaction): return try answer(transaction, from: rows, at: time)
+        case .libraries: return .values(libraries.all.map(\.bytes))
+        case .rows(let keys): return .items(try keys.map { try Self.row(of: $0, in: rows) })
+        case .movingRows(let keys):
+            return .items(try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerServed($0, from: rows, at: time) })
+        case .transfers: return .values(transfers.all.map(\.bytes))
+        case .elements(let collection, let range, let limit):
+            return .values(try rows.elements(in: range, of: collection, limit: limit).flatMap { [$0.subkey, $0.value] })
+        case .premises: return .done
+        case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
+        case .absentKeys: return .value(absentKeys.bytes)
+        // `StateMachine` answers that, except within a transaction.
+        case .deferredOutcomes: return .values([])
+        }
+    }
+
+    private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> { Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel) }
+
+    private static func row(of key: Key, in rows: some ReadableRows) throws -> Outcome {
+        let state = try rows.state(of: key)
+        let value: Bytes? =
+            switch try rows.content(of: key, state) {
+            case nil: nil
+            case .string(let value): value
+            case .collection(let collection): collection.bytes
+            }
+        return .items([.value(value), .integer(Int64(state?.kind?.rawValue ?? 0)), .integer(Int64(clamping: state?.expiresAt ?? 0))])
+    }
+
+    /// What `WATCH` knows a key by.
+    private func version(of key: Key, in rows: some ReadableRows) throws -> UInt64 {
+        guard let state = try rows.state(of: key) else { return absentKeys.version(of: key) }
+        return transfers.modifiedSlot(state)
+    }
+
+    // MARK: Transactions
+
+    private mutating func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
+        let premises = transaction.premises
+        guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
+            return premises == nil ? .transaction(nil) : .failed(.outOfOrder)
+        }
+        if let premises, try !holds(premises, transaction.expected, in: rows) { return .failed(.outOfOrder) }
+        if !isSecondLevel, transaction.isPipelinedRead {
+            return try answer(pipelined: transaction, from: StagedRows(over: rows, limit: limit))
+        }
+        let (outcome, changes) = try stage(transaction, slot: slot, over: rows, limit: limit)
+        try changes?.commit(to: &rows, slot: slot)
+        return outcome
+    }
+
+    /// Whether a transaction may go in steps, which can't be undone. Its answers then have to fit whatever the rows are.
+    static func hasShortAnswers(_ transaction: Transaction, within bytesMax: Int) -> Bool {
+        transaction.reply != nil
+            || 64 * transaction.commands.count <= min(Outcome.transactionBytesMax, bytesMax)
+                && transaction.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
+    }
+
+    /// For a command whose conditions hold.
+    func answer(pipelined command: SessionCommand, from rows: some ReadableRows) throws -> Outcome {
+        guard case .transaction(let transaction) = command.mutation else { preconditionFailure("only transactions read in the log") }
+        var interpreter = self
+        interpreter.followRules(of: command)
+        return try interpreter.answer(pipelined: transaction, from: rows)
+    }
+
+    /// The reads may be separate requests, so one whose answer is too large fails alone.
+    private func answer(pipelined transaction: Transaction, from rows: some ReadableRows) throws -> Outcome {
+        var outcomes: [Outcome] = []
+        var room = answerBytesMax
+        for case .query(let query) in transaction.commands {
+            let outcome = try answer(query, from: rows, at: rows.time)
+            let byteCount = outcome.byteCount
+            outcomes.append(byteCount <= room ? outcome : .failed(.answersTooLarge))
+            if byteCount <= room { room -= byteCount }
+        }
+        return .transaction(outcomes)
+    }
+
+    private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows, limit: WorkLimit?) throws -> (
+        Outcome, StagedChanges?
+    ) {
+        var staged = StagedRows(over: rows, at: transaction.premises?.time, limit: limit)
+        var outcomes: [Outcome] = []
+        var byteCount = 0
+        for command in transaction.commands {
+            let outcome =
+                switch command {
+                case .query(let query): try answer(query, from: staged, at: rows.time)
+                case .mutation(.write(let write)): try perform(write, slot: slot, on: &staged)
+                case .mutation: preconditionFailure("a transaction has no other mutations than writes")
+                }
+            // A later command may delete the key again.
+            if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
+            if transaction.reply == nil { byteCount += outcome.byteCount }
+            guard byteCount <= min(Outcome.transactionBytesMax, answerBytesMax) else { return (.failed(.answersTooLarge), nil) }
+            outcomes.append(outcome)
+        }
+        return (transaction.reply.map { .value($0) } ?? .transaction(outcomes), staged.changes)
+    }
+
+    private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
+        guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
+            return .transaction(nil)
+        }
+        var outcomes: [Outcome] = []
+        var byteCount = 0
+        for case .query(let query) in transaction.commands {
+            let outcome = try answer(query, from: rows, at: time)
+            outcomes.append(outcome)
+            // No client sends `elements`. A transfer of keys does, and has to get them however large they are.
+            if case .elements = query { continue }
+            byteCount += outcome.byteCount
+            guard byteCount <= Transaction.readBytesMax else { return .failed(.answersTooLarge) }
+        }
+        return .transaction(outcomes)
+    }
+
+    private func holds(_ conditions: [WatchedKey], in rows: some ReadableRows) throws -> Bool {
+        for watched in conditions where try !watched.isUnchanged(version(of: watched.key, in: rows)) { return false }
+        return true
+    }
+
+    private func holds(_ premises: Premises, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
+        for (query, digest) in [(Query.keySet, premises.keySet), (Query.libraries, premises.libraries)] {
+            if let digest, try Premises.digest(of: answer(query, from: rows)) != digest { return false }
+        }
+        // Another client may have seen that a field is gone which the script has still found. A hash's row does not show that.
+        guard premises.time < rows.time else { return true }
+        for row in expected where try rows.state(of: row.key)?.kind == .hash {
+            guard let hash = try rows.collection(of: row.key), !hash.details.isEmpty else { continue }
+            if try rows.hasFields(of: hash, expiringAfter: premises.time, through: rows.time) { return false }
+        }
+        return true
+    }
+}

@@ -1,0 +1,38 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+
+/// Turns what happens to deferred commands within an entry into `AppliedCommand`s. Confined to the table's thread.
+final class TurnRecorder {
+    private let node: NodeID
+    let longReads: LongReads = LongReads()
+    /// False while the log is replayed: those commands have no clients.
+    var isAnswering: Bool = false
+    private var late: [AppliedCommand] = []
+    /// For each running write, by its slot: the last key whose events it has caused. They come only once.
+    private var notified: [UInt64: Key] = [:]
+
+    init(node: NodeID) { self.node = node }
+
+    func record(_ turn: Turn, _ rows: inout OverlaidRows) throws {
+        switch turn {
+        case .wrote(let mutation, let slot, let isLast):
+            let changes = rows.takeChanges(of: mutation, notified: notified[slot])
+            notified[slot] = isLast ? nil : changes?.changes.last?.key ?? notified[slot]
+            if let changes { late.append(AppliedCommand(changes)) }
+        case .finished(let id, let outcome): late.append(AppliedCommand(id, late: outcome))
+        case .read(let read):
+            guard isAnswering, isNeeded(read.command), try !longReads.add({ _ in .logged(read) }, over: rows, at: nil) else { return }
+            late.append(AppliedCommand(read.command.id, late: try read.outcome(from: rows)))
+        }
+    }
+
+    /// A node with a table answers its own reads. The leader has given those of any other node a lower limit, and may be this one.
+    private func isNeeded(_ read: SessionCommand) -> Bool {
+        read.session.node == node.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax
+    }
+
+    func moveLate(to outcomes: inout [AppliedCommand]) { if !late.isEmpty { outcomes += exchange(&late, with: []) } }
+}
