@@ -12,7 +12,7 @@ public struct DecreeStore: Sendable {
     private static let attemptsMax = 100
 
     private let node: RunningNode
-    private var settings: ClusterSettings { node.settings }
+    var settings: ClusterSettings { node.settings }
 
     init(_ node: RunningNode) { self.node = node }
 

@@ -20,7 +20,9 @@ package enum ReplyLine {
     case array(Int)
 
     /// The line at the start of `bytes`, and its length with the line break. Nil while it is incomplete.
-    package static func first(in bytes: UnsafeRawBufferPointer) throws(MalformedReply) -> (line: ReplyLine, end: Int)? {
+    package static func first(in bytes: UnsafeRawBufferPointer, itemsMax: Int64 = 1 << 16) throws(MalformedReply) -> (
+        line: ReplyLine, end: Int
+    )? {
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\r")), end + 1 < bytes.count else { return nil }
         let text = UnsafeRawBufferPointer(rebasing: bytes[..<end].dropFirst())
         switch (Unicode.Scalar(bytes[0]), Int64(digits: text)) {
@@ -29,7 +31,7 @@ package enum ReplyLine {
         case (":", let number?): return (.integer(number), end + 2)
         case ("_", _), ("$", -1), ("*", -1): return (.null, end + 2)
         case ("$", let count?) where 0...1 << 32 ~= count: return (.bulk(Int(count)), end + 2)
-        case ("*", let count?) where 0...1 << 16 ~= count: return (.array(Int(count)), end + 2)
+        case ("*", let count?) where 0...itemsMax ~= count: return (.array(Int(count)), end + 2)
         default: throw MalformedReply(bytes)
         }
     }

@@ -5,6 +5,8 @@ package import Paxos
 package final class ElectionLimiter {
     private let candidatesMax: Int
     private var candidateCount = 0
+    /// The leaders that send heartbeats of their own.
+    fileprivate var awakeLeaderCount: Int = 0
     /// When each other node was last elected by any group.
     private var electedAt: [NodeID: Instant] = [:]
 
@@ -34,6 +36,9 @@ package final class ElectionLimiter {
         return now >= othersStartUntil && electedAt[preferred].map { now - $0 >= Self.nextElectionWithin } ?? true
     }
 
+    /// The heartbeats of so many groups take a good part of a processor. Once they come late, no group becomes quiescent any more.
+    package var isCrowded: Bool { awakeLeaderCount > 64 }
+
     package func mayHandOver(at now: Instant) -> Bool { now >= nextHandoverAt }
 
     package func handsOver(at now: Instant) { nextHandoverAt = now + Self.handoverInterval }
@@ -56,6 +61,7 @@ struct ElectionGate {
 
     mutating func changed(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
         limiter.changed(from: old.isCandidate, to: new.isCandidate)
+        limiter.awakeLeaderCount += (new.leads != nil && !new.isQuiescent ? 1 : 0) - (old.leads != nil && !old.isQuiescent ? 1 : 0)
         guard let leader = new.leader else { return }
         lastLedAt = clocks.now
         if leader != old.leader { limiter.elected(leader, at: lastLedAt) }

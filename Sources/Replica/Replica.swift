@@ -436,7 +436,7 @@ final class Replica {
         if !log.isCommitting { proposeGathered() }
         if timing.now >= status.deadline {
             watchClocks()
-            step(.ticked(random: timing.random(), mayCampaign: mayStand))
+            step(.ticked(random: timing.random(), mayCampaign: mayStand, isCrowded: elections.limiter.isCrowded))
         }
         while let next = reads.nextReady(handedUpTo: feed.handedUpTo, leads: status.leads) { act(on: next) }
         if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }

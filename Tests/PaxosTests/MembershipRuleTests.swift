@@ -127,6 +127,27 @@ private let n3 = NodeID(rawValue: 3)
         #expect(fixture[n1].isReadable)
     }
 
+    @Test func aLeaderStaysWhileAllTablesAreEquallyBusy() throws {
+        var fixture = try Fixture()
+        try fixture.elect(n1)
+        fixture.stuck = [n1, n2, n3]
+        fixture.propose(["a"], at: n1)
+        try fixture.beat(n1, times: 60)
+        #expect(fixture[n1].leads != nil && fixture[n1].appliedUpTo < fixture[n1].lastSlot)
+    }
+
+    @Test func aCrowdedLeaderSendsFewerHeartbeatsAndWaitsLongerForTheirReplies() throws {
+        var fixture = try Fixture()
+        try fixture.elect(n1)
+        var messageCount = 0
+        for beat in 1...70 {
+            fixture.pass(fixture.settings.heartbeatInterval)
+            messageCount += fixture.step(n1, .ticked(random: 0, isCrowded: true)).messages.count
+            if beat == 48 { #expect(fixture[n1].leads != nil && (30...36).contains(messageCount)) }
+        }
+        #expect(fixture[n1].leads == nil)
+    }
+
     @Test func aStalledDiskMakesTheLeaderStepDown() throws {
         var fixture = try Fixture()
         try fixture.elect(n1)

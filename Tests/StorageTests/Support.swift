@@ -53,6 +53,7 @@ final class Recorder: Sendable {
         var outcomes: [AppliedCommand] = []
         var hashes: [TableHash] = []
         var answers: [Outcome] = []
+        var longAnswers: [Outcome?] = []
         var failures: [StorageError] = []
         var stalls: [StorageStall] = []
         var notices: [String] = []
@@ -102,7 +103,8 @@ final class Recorder: Sendable {
                     case .snapshotStored(_, let upTo): seen.storedUpTo.append(upTo)
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
-                    case .jobDone: break
+                    case .longAnswer(_, _, let outcome): seen.longAnswers.append(outcome)
+                    case .jobDone, .answeredLate, .wantsStep: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }

@@ -42,6 +42,31 @@ package struct Server: ~Copyable {
     /// Sends a Redis command. Returns the value in its answer, if there is one.
     mutating func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(Reply.request(words), words[0]) }
 
+    /// Sends encoded Redis commands as a pipeline, and passes over their replies, which may be long and nested. Returns the integer of
+    /// the first reply, or the number of its items, and the bytes of all replies.
+    mutating func skim(_ requests: [[UInt8]]) throws(BenchFailure) -> (number: Int?, bytes: Int) {
+        var (missing, end): (Int, Int) = (requests.count, 0)
+        var (number, error): (Int?, String?)
+        try exchange(requests.flatMap(\.self)) { input throws(MalformedReply) -> ((), end: Int)? in
+            while missing > 0, end < input.count,
+                let (line, length) = try ReplyLine.first(
+                    in: UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(input)[end...]), itemsMax: 1 << 32)
+            {
+                switch line {
+                case .array(let count): (missing, number) = (missing + count, end == 0 ? count : number)
+                case .integer(let value) where end == 0: number = Int(value)
+                case .bulk(let count): end += count + 2
+                case .error(let text): error = String(decoding: text, as: UTF8.self)
+                default: break
+                }
+                (missing, end) = (missing - 1, end + length)
+            }
+            return missing == 0 && end <= input.count ? ((), end) : nil
+        }
+        if let error { throw BenchFailure("\(endpoint) answers \(error)") }
+        return (number, end)
+    }
+
     mutating func wait(_ wait: ReplicaWait) throws(BenchFailure) { _ = try ask(wait.words) }
     mutating func set(_ key: String, _ value: String) throws(BenchFailure) { _ = try request(.set, key, value) }
     mutating func get(_ key: String) throws(BenchFailure) -> [UInt8]? { try request(.get, key, "") }

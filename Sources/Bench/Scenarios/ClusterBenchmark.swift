@@ -3,7 +3,7 @@ import ArgumentParser
 /// Measures Decree alone: how it scales, what it stores, and what changes of the cluster cost. Each size of a scenario gets a new cluster.
 package struct ClusterBenchmark: ParsableArguments {
     enum Scenario: String, CaseIterable, ExpressibleByArgument {
-        case clients, values, shards, keys, loops, idle, overwrites, reader, backup, split, grow, datacenter
+        case clients, values, shards, keys, loops, idle, overwrites, reader, backup, split, grow, datacenter, large
 
         /// The title of its table, what its size counts, its default sizes, and the sizes that it allows.
         var plan: (title: String, unit: String, sizes: [Int], allowed: ClosedRange<Int>) {
@@ -20,6 +20,7 @@ package struct ClusterBenchmark: ParsableArguments {
             case .split: ("A shard is split in two", "MB", [200], 1...1_000_000)
             case .grow: ("Three nodes join, a shard is split in four, and a node leaves", "MB", [200], 1...1_000_000)
             case .datacenter: ("A datacenter is lost", "nodes", [20], 3...100)
+            case .large: ("Commands on large keys", "elements", [100_000, 1_000_000], 8...10_000_000)
             }
         }
     }
@@ -86,6 +87,7 @@ package struct ClusterBenchmark: ParsableArguments {
         case .loops: try scaling.eventLoops(size)
         case .idle: try scaling.idle(shards: size)
         case .datacenter: try scaling.datacenterLoss(nodes: size)
+        case .large: try LargeScenario(testbed: testbed, driver: driver, count: size).run()
         case .overwrites: try storage.overwrites(size)
         case .reader: try storage.readers(seconds: Double(size))
         case .backup: try storage.backup(megabytes: size)

@@ -68,9 +68,11 @@ struct DecreeDriver: SystemDriver {
         endpoints.indices.first { status($0)?.shards.contains { $0.name == shard && $0.role == "leader" } ?? false }
     }
 
-    /// The sum over all shards of the highest round that any node has promised. Each election raises it by at least one.
-    func rounds() -> UInt64 {
-        let rounds = endpoints.indices.compactMap(status).flatMap(\.shards).map { ($0.name, $0.promised.round) }
+    /// The sum over all shards, or for one, of the highest round that any node has promised. Each election raises it by at least one.
+    func rounds(of shard: String? = nil) -> UInt64 {
+        let rounds = endpoints.indices.compactMap(status).flatMap(\.shards).filter { $0.name == shard ?? $0.name }.map {
+            ($0.name, $0.promised.round)
+        }
         return Dictionary(rounds, uniquingKeysWith: max).values.reduce(0, +)
     }
 

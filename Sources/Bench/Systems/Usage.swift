@@ -23,6 +23,11 @@ package struct Usage {
         }
     }
 
+    /// Lets `peakMemory` start again from the present memory.
+    static func resetPeakMemory(of ids: [Int32]) {
+        for id in ids { try? FileHandle(forWritingAtPath: "/proc/\(id)/clear_refs")?.write(contentsOf: Data("5".utf8)) }
+    }
+
     /// The CPU time of each event loop of a node. NIO names their threads `NIO-ELT-group-#number`.
     static func eventLoops(of id: Int32) -> [Double] {
         let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(id)/task")) ?? []

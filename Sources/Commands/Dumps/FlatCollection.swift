@@ -81,6 +81,10 @@ extension FlatCollection {
 struct FlatStreamReader {
     var numbers: ArraySlice<Int64>
     var strings: ArraySlice<Bytes>
+    /// If this is not nil, consumers come without their pending entries, and it gets the numbers of those.
+    var skippedPending: [ArraySlice<Int64>]?
+
+    static let numbersOfDelivery: Int = 4
 
     mutating func stream() throws -> WholeStream {
         try WholeStream(
@@ -99,8 +103,18 @@ struct FlatStreamReader {
     private mutating func consumer() throws -> WholeStream.Consumer {
         try WholeStream.Consumer(
             name: string(), seenAt: count(), activeAt: count(), pendingCount: count(),
-            pending: list { try WholeStream.Delivery(id: $0.id(), time: $0.count(), count: $0.count()) })
+            pending: pending())
     }
+
+    private mutating func pending() throws -> [WholeStream.Delivery] {
+        guard skippedPending != nil else { return try list { try $0.delivery() } }
+        let length = try min(Int(clamping: count()), numbers.count) * Self.numbersOfDelivery
+        skippedPending?.append(numbers.prefix(length))
+        numbers = numbers.dropFirst(length)
+        return []
+    }
+
+    mutating func delivery() throws -> WholeStream.Delivery { try WholeStream.Delivery(id: id(), time: count(), count: count()) }
 
     private mutating func number() throws -> Int64 { try Self.next(&numbers) }
     private mutating func string() throws -> Bytes { try Self.next(&strings) }

@@ -54,11 +54,12 @@ struct RestoreSteps {
         }
     }
 
-    /// `progress.numbers` say where the next entry begins in the numbers and in the strings. The groups come in the last step.
+    /// `progress.numbers` say where the next entry begins in the numbers and in the strings. Phase 2 adds the pending entries.
     private func addEntries(to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
         let starts = progress.numbers.map { Int(clamping: $0) }
         var reader = FlatStreamReader(
             numbers: collection.numbers.dropFirst(starts.first ?? 0), strings: collection.strings.dropFirst(starts.last ?? 0))
+        if progress.phase == 2 { return try addPending(reader, to: &stream, &progress, in: &rows) }
         if starts.isEmpty {
             let (last, removed, addedCount) = try (reader.id(), reader.id(), reader.count())
             stream.header.streamState = StreamState(last: last, addedCount: addedCount, removed: removed, groupCount: 0)
@@ -69,7 +70,38 @@ struct RestoreSteps {
             try stream.put(StreamFields.bytes(entry.fields), at: StreamSubkey.entry(entry.id), insteadOf: nil, in: &rows)
         }
         progress.numbers = [UInt64(reader.numbers.startIndex), UInt64(reader.strings.startIndex)]
-        if isLast { try rows.addGroups(reader.groups(), to: &stream) }
-        return isLast
+        guard isLast else { return false }
+        let rest = reader
+        reader.skippedPending = []
+        try rows.addGroups(reader.groups(), to: &stream)
+        (progress.phase, progress.count) = (2, 0)
+        return try addPending(rest, to: &stream, &progress, in: &rows)
+    }
+
+    /// The reader stands before the groups. `progress.count` pending entries are done.
+    private func addPending(
+        _ reader: FlatStreamReader, to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows
+    ) throws -> Bool {
+        var (reader, doneCount) = (reader, progress.count)
+        reader.skippedPending = []
+        let consumers = try reader.groups().flatMap { group in group.consumers.map { (group: group.name, name: $0.name) } }
+        for (consumer, numbers) in zip(consumers, reader.skippedPending ?? []) {
+            var left = FlatStreamReader(numbers: numbers.dropFirst(doneCount * FlatStreamReader.numbersOfDelivery), strings: [])
+            doneCount = max(0, doneCount - numbers.count / FlatStreamReader.numbersOfDelivery)
+            guard !left.numbers.isEmpty, var group = try OpenGroup(consumer.group, of: stream, in: rows) else { continue }
+            let count = min(left.numbers.count / FlatStreamReader.numbersOfDelivery, progress.affordable(OpenGroup.pendingWork))
+            for _ in 0..<count {
+                let delivery = try left.delivery()
+                try group.addPending(
+                    delivery.id, StreamDelivery(time: delivery.time, count: delivery.count, consumer: consumer.name), in: &rows)
+            }
+            try group.changeConsumer(consumer.name, in: &rows) { $0.pendingCount += UInt64(count) }
+            group.state.pendingCount += UInt64(count)
+            try group.save(in: &rows)
+            stream = group.stream
+            (progress.count, progress.room) = (progress.count + count, progress.room - count * OpenGroup.pendingWork)
+            guard left.numbers.isEmpty, progress.room > 0 else { return false }
+        }
+        return true
     }
 }

@@ -1,6 +1,6 @@
 /// Heartbeats announce what is chosen, renew the lease, reveal lost messages, and tell a follower how fresh its table is.
 extension Group {
-    mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, _ output: inout Output) {
+    mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
         guard let current = leadership else { return }
         if let since = durability.unsyncedSince, now - since > settings.stallLimit(holding: log.byteCount) {
             return resign(.ledgerStalled(now - since), now, &output)
@@ -12,11 +12,14 @@ extension Group {
             return resign(.tableStalled(now - since), now, &output)
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
-        if now - heardAt > settings.peerTimeout, heardAt != .distantFuture { return stepDown(.noQuorum(now - heardAt), now, &output) }
+        // On a crowded node late replies wait in its own queue, and an election would only add to that.
+        if now - heardAt > settings.peerTimeout * (isCrowded ? 5 : 1), heardAt != .distantFuture {
+            return stepDown(.noQuorum(now - heardAt), now, &output)
+        }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }
         tickConfiguration(now, &output)
         tickLevel(now, &output)
-        if now >= current.nextHeartbeat { sendHeartbeats(now, &output) }
+        if now >= current.nextHeartbeat { sendHeartbeats(now, isCrowded: isCrowded, &output) }
     }
 
     /// Asks a quorum at once for the proof of leadership that a read waits for, unless a heartbeat has just left.
@@ -32,10 +35,11 @@ extension Group {
         leadership?.invalidateLease(before: since)
     }
 
-    private mutating func sendHeartbeats(_ now: Instant, _ output: inout Output) {
+    private mutating func sendHeartbeats(_ now: Instant, isCrowded: Bool = false, _ output: inout Output) {
         guard let current = leadership else { return }
         let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
-        let next = settings.nextHeartbeat(of: identity.incarnation, after: now, settings.heartbeatInterval * (isIdle ? 2 : 1))
+        let interval = settings.heartbeatInterval * (isCrowded ? 3 : isIdle ? 2 : 1)
+        let next = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
         leadership?.heartbeatSent(at: now, next: next)
         let offer = offerQuiescence(now)
         let holdsLease = leaseHolds(at: now)

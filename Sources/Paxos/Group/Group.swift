@@ -91,9 +91,9 @@ package struct Group: Hashable, Sendable {
         case .proposed(let commands, let stamp):
             invariant(commands.count <= proposalRoom, "a leader is given no more than it has room for")
             propose(commands.map { .command($0) }, stamp: stamp, now, &output)
-        case .ticked(let random, let mayCampaign):
+        case .ticked(let random, let mayCampaign, let isCrowded):
             election.random = random
-            tick(now, mayCampaign: mayCampaign, &output)
+            tick(now, mayCampaign: mayCampaign, isCrowded: isCrowded, &output)
         case .persisted(let receipt): persisted(receipt, now, &output)
         case .applied(let slot): applied(upTo: slot, now, &output)
         case .ledgerRead(let request, let rows): answerFetch(request, with: rows, &output)
@@ -145,12 +145,12 @@ package struct Group: Hashable, Sendable {
         }
     }
 
-    private mutating func tick(_ now: Instant, mayCampaign: Bool, _ output: inout Output) {
+    private mutating func tick(_ now: Instant, mayCampaign: Bool, isCrowded: Bool, _ output: inout Output) {
         guard isBootstrapped else { return tickBootstrap(now, &output) }
         if let quiescenceEndsAt, now >= quiescenceEndsAt { wake() }
         if quiescence == nil {
             if leadership != nil {
-                tickLeadership(now, mayHandOver: mayCampaign, &output)
+                tickLeadership(now, mayHandOver: mayCampaign, isCrowded: isCrowded, &output)
             } else {
                 tickElection(now, mayCampaign: mayCampaign, &output)
             }

@@ -4,8 +4,8 @@ package enum Input: Hashable, Sendable {
     /// At most as many commands as `Group.proposalRoom` says. `stamp` is the leader's wall clock.
     case proposed([[UInt8]], stamp: Stamp)
     /// A deadline has passed. `random` is a new random number. Without `mayCampaign`, the replica backs off from an election, and
-    /// a leader begins no handover.
-    case ticked(random: UInt64, mayCampaign: Bool = true)
+    /// a leader begins no handover. `isCrowded` says that the node leads many groups that are not quiescent.
+    case ticked(random: UInt64, mayCampaign: Bool = true, isCrowded: Bool = false)
     case persisted(SyncReceipt)
     case applied(upTo: Slot)
     /// Rows that `Output.reads` asked for.

@@ -1,3 +1,5 @@
+import Replica
+
 /// Clients of whole nodes that check their own answers. They know only what `docs/commands.md` promises.
 class NodeWorkload {
     let space: Keyspace
@@ -43,16 +45,18 @@ struct Keyspace {
 }
 
 enum WorkloadKind: String, CaseIterable {
-    case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages
+    case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
 
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
-        let weighted: [WorkloadKind] = [.appends, .jobs, .jobs] + allCases.filter { $0 != .values && $0 != .sizes }
+        let weighted: [WorkloadKind] = [.appends, .jobs, .jobs] + allCases.filter { $0 != .values && $0 != .sizes && $0 != .bulk }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
-        let kinds = [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
+        let kinds =
+            [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
+            + (run.simulation.limits.shard.stepWorkMax < 1000 ? [.bulk] : [])
         let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
@@ -79,6 +83,7 @@ enum WorkloadKind: String, CaseIterable {
         case .sizes: SizeWorkload(space, variant: variant)
         case .messages: MessageWorkload(space, variant: variant)
         case .feeds: FeedWorkload(space, variant: variant)
+        case .bulk: BulkWorkload(space, variant: variant)
         }
     }
 }

@@ -98,6 +98,10 @@ final class ShardLife {
         if stores.appliedUpTo < stores.state.compactedUpTo, let ledgerPoints { powerLossCheck.points = ledgerPoints }
         ledgerThread.file = node.fileCheck(ledgerPath)
         writerThread.file = node.fileCheck(tablePath)
+        // A long read keeps a transaction open, like any other reader.
+        readerThread.willWork = { [unowned self] in
+            node.fileCheck(tablePath).readerOpened(framesMax: simulation.limits.storage.tableFramesMax)
+        }
         for file in [ledgerThread.file, writerThread.file] {
             file?.processStarted()
             check(file?.logProblem(since: bytesBefore))

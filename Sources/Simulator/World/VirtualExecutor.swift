@@ -45,6 +45,8 @@ final class VirtualThread {
     var file: FileCheck?
     /// Examines what a piece of work has left on the disk, before its results are reported.
     var inspect: (() -> Void)?
+    /// Called when the thread gets work.
+    var willWork: (() -> Void)?
     private unowned let life: NodeLife
     private let latency: () -> TimeSpan
     private var queue: ArraySlice<@Sendable () -> Void> = []
@@ -60,6 +62,7 @@ final class VirtualThread {
     /// Takes new work from the executor. The disk continues while its process is paused, but does nothing for a process that has ended.
     func fetch() {
         for work in executor.take() {
+            willWork?()
             guard let delay = work.delay else {
                 queue.append(work.body)
                 continue

@@ -1,0 +1,67 @@
+import Foundation
+import Processes
+import RESP
+
+/// Runs each command whose work grows with its keys, while another client of the same node and shard writes other keys.
+struct LargeScenario {
+    let testbed: Testbed
+    let driver: DecreeDriver
+    let count: Int
+
+    /// Each type gets a new cluster.
+    func run() throws -> Rows {
+        try LargeKey.all(count: count).flatMap { key -> Rows in
+            let cluster: Cluster = try testbed.start(driver)
+            defer { cluster.kill(cluster.nodes) }
+            var server: Server = try Server(driver.endpoints[0], timeout: 900)
+            var (rows, dump): (Rows, [UInt8]) = ([], [])
+            for step in key.steps {
+                let row: Measurement = try measure(cluster) { () throws -> Int in
+                    switch step.action {
+                    case .fill(let commands):
+                        for first in stride(from: 0, to: count, by: 1000) {
+                            _ = try server.skim(commands(first..<min(first + 1000, count)).map(Reply.request))
+                        }
+                        return 0
+                    case .send(let words, let expected):
+                        let (number, bytes): (Int?, Int) = try server.skim([Reply.request(words)])
+                        guard expected == nil || number == expected else { throw BenchFailure("\(step.name) answers \(number ?? 0)") }
+                        return bytes
+                    case .dump:
+                        dump = try server.ask(["DUMP", "a:one"]) ?? []
+                        return dump.count
+                    case .restore:
+                        let words: [[UInt8]] = ["RESTORE", "a:other", "0"].map { Array($0.utf8) } + [dump, Array("REPLACE".utf8)]
+                        return try server.skim([Reply.strings(words).bytes(as: .resp2)]).bytes
+                    }
+                }
+                rows.append(("\(key.type): \(step.name)", row))
+                testbed.say("  \(step.name): " + row.figures.map { "\($0.name) \($0.unit.text($0.value))" }.joined(separator: ", "))
+            }
+            return rows
+        }
+    }
+
+    /// `command` returns the length of its reply.
+    private func measure(_ cluster: Cluster, _ command: () throws -> Int) throws -> Measurement {
+        for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
+        var other: LoadSettings = driver.load(try KeySpace(count: 100, prefixes: KeySpace.prefixes("ax")), at: 0)
+        // With so many connections a write does not wait for the one before it.
+        (other.clients, other.rate, other.timeout) = (64, 100, 60)
+        let rounds: UInt64 = driver.rounds(of: "shard1")
+        Usage.resetPeakMemory(of: cluster.processes.values.map(\.identifier))
+        var (seconds, bytes): (Double, Int) = (0, 0)
+        let result: LoadResult = try other.run { control in
+            try cluster.wait("the other client") { control.completedCount > 0 }
+            seconds = try Clock.time { bytes = try command() }
+            let completed: Int = control.completedCount
+            try cluster.wait("the other client") { control.completedCount > completed }
+        }.result
+        let figures: [Figure] = [
+            Figure("takes", seconds, .seconds), Figure("longest wait", result.latency(\.max), .microseconds),
+            Figure("memory", cluster.usage.peakMemory, .bytes), Figure("reply", Double(bytes), .bytes),
+            Figure("elections", Int(driver.rounds(of: "shard1")) - Int(rounds)),
+        ]
+        return Measurement(figures, errors: result.errors)
+    }
+}

@@ -1,0 +1,113 @@
+import RESP
+
+/// Commands that take effect together, and the words of the last reply in any order. `reply` is nil where they are random.
+struct BulkStep {
+    let commands: [[String]]
+    let reply: [String]?
+
+    init(together commands: [[String]], _ reply: [String]?) { (self.commands, self.reply) = (commands, reply) }
+    init(_ command: [String], _ reply: [String]?) { self.init(together: [command], reply) }
+}
+
+/// Elements that are numbered from 1, in blocks of equal size.
+struct Blocks {
+    let size: Int
+
+    subscript(blocks: Range<Int>) -> [String] { (blocks.lowerBound * size..<blocks.upperBound * size).map { "\($0 + 1)" } }
+
+    /// The number of elements in so many blocks.
+    func count(_ blocks: Int) -> String { "\(blocks * size)" }
+
+    /// Each element twice: as a member and its score, or as a field and its value.
+    func pairs(_ blocks: Range<Int>) -> [String] { self[blocks].flatMap { [$0, $0] } }
+}
+
+/// What `BulkWorkload` does with the keys of each type.
+enum BulkKind: CaseIterable {
+    case list, set, sortedSet, hash, stream, strings
+
+    /// The last step reads `one`.
+    func steps(_ one: String, _ other: String, _ blocks: Blocks) -> [BulkStep] {
+        let (count, copy): ((Int) -> String, BulkStep) = (blocks.count, BulkStep(["COPY", one, other], ["1"]))
+        let listing: [String] = listing(one, blocks)
+        switch self {
+        case .list:
+            return [
+                BulkStep(["RPUSH", one] + blocks[0..<4], [count(4)]), copy, BulkStep(["LTRIM", one, count(1), "-1"], ["OK"]),
+                BulkStep(["LPOP", one, count(1)], blocks[1..<2]), BulkStep(["LPUSH", one] + blocks[0..<1].map { _ in "x" }, [count(3)]),
+                BulkStep(["LREM", one, "0", "x"], [count(1)]), BulkStep(["LSET", one, count(1), "\(blocks.size * 3 + 1)"], ["OK"]),
+                BulkStep(["LRANGE", other, "0", "-1"], blocks[0..<4]), BulkStep(listing, blocks[2..<4]),
+            ]
+        case .set:
+            return [
+                BulkStep(["SADD", one] + blocks[0..<4], [count(4)]), BulkStep(["SUNIONSTORE", other, one], [count(4)]),
+                BulkStep(["SREM", other] + blocks[0..<1], [count(1)]), BulkStep(["SINTERSTORE", other, one, other], [count(3)]),
+                BulkStep(["SDIFFSTORE", one, one, other], [count(1)]), BulkStep(["SPOP", other, count(2)], nil),
+                BulkStep(["SCARD", other], [count(1)]), BulkStep(listing, blocks[0..<1]),
+            ]
+        case .sortedSet:
+            return [
+                BulkStep(["ZADD", one] + blocks.pairs(0..<4), [count(4)]), BulkStep(["ZUNIONSTORE", other, "1", one], [count(4)]),
+                BulkStep(["ZREMRANGEBYSCORE", one, "0", count(1)], [count(1)]), BulkStep(["ZPOPMIN", one, count(1)], blocks.pairs(1..<2)),
+                BulkStep(["ZDIFFSTORE", other, "2", other, one], [count(2)]), BulkStep(["ZRANGESTORE", one, other, "0", "-1"], [count(2)]),
+                BulkStep(["ZREM", one] + blocks[0..<1], [count(1)]), BulkStep(listing, blocks[1..<2]),
+            ]
+        case .hash:
+            return [
+                BulkStep(["HSET", one] + blocks.pairs(0..<4), [count(4)]), copy, BulkStep(["HDEL", one] + blocks[0..<1], [count(1)]),
+                BulkStep(["HPEXPIRE", other, "30", "FIELDS", count(2)] + blocks[0..<2], blocks[0..<2].map { _ in "1" }),
+                BulkStep(listing, blocks[1..<4]),
+            ]
+        case .stream:
+            let read: [String] = ["XREADGROUP", "GROUP", "g", "c", "COUNT", count(2), "STREAMS", one, ">"]
+            let entries: (Range<Int>) -> [String] = { blocks[$0].flatMap { [$0 + "-0", "f", "v"] } }
+            return [
+                BulkStep(together: blocks[0..<4].map { ["XADD", one, $0, "f", "v"] }, [count(4) + "-0"]),
+                BulkStep(["XTRIM", one, "MAXLEN", count(3)], [count(1)]), BulkStep(["XGROUP", "CREATE", one, "g", "0"], ["OK"]),
+                BulkStep(read, [one] + entries(1..<3)), copy, BulkStep(["XACK", one, "g"] + blocks[1..<2], [count(1)]),
+                BulkStep(["XGROUP", "DELCONSUMER", one, "g", "c"], [count(1)]), BulkStep(["XGROUP", "DESTROY", other, "g"], ["1"]),
+                BulkStep(["XDEL", one] + blocks[3..<4], [count(1)]), BulkStep(listing, entries(1..<3)),
+            ]
+        case .strings:
+            return [
+                BulkStep(["MSET"] + blocks[0..<3].flatMap { [one + ":" + $0, $0] }, ["OK"]),
+                BulkStep(["DEL"] + blocks[0..<2].map { one + ":" + $0 }, [count(2)]), BulkStep(listing, blocks[2..<3]),
+            ]
+        }
+    }
+
+    func length(_ key: String, _ blocks: Blocks) -> [String] {
+        switch self {
+        case .list: ["LLEN", key]
+        case .set: ["SCARD", key]
+        case .sortedSet: ["ZCOUNT", key, "-inf", "+inf"]
+        case .hash: ["HLEN", key]
+        case .stream: ["XLEN", key]
+        case .strings: ["EXISTS"] + blocks[0..<3].map { key + ":" + $0 }
+        }
+    }
+
+    func listing(_ key: String, _ blocks: Blocks) -> [String] {
+        switch self {
+        case .list: ["LRANGE", key, "0", "-1"]
+        case .set: ["SMEMBERS", key]
+        case .sortedSet: ["ZRANGE", key, "0", "-1"]
+        case .hash: ["HKEYS", key]
+        case .stream: ["XRANGE", key, "-", "+"]
+        case .strings: ["MGET"] + blocks[0..<3].map { key + ":" + $0 }
+        }
+    }
+
+    func size(ofListing reply: Reply) -> Int { self == .strings ? reply.words.count : reply.items.count }
+
+    /// Two commands that add an element and take it away again.
+    func visit(_ key: String) -> (add: [String], remove: [String])? {
+        switch self {
+        case .list: (["RPUSH", key, "visitor"], ["RPOP", key])
+        case .set: (["SADD", key, "visitor"], ["SREM", key, "visitor"])
+        case .sortedSet: (["ZADD", key, "0", "visitor"], ["ZREM", key, "visitor"])
+        case .hash: (["HSET", key, "visitor", "1"], ["HDEL", key, "visitor"])
+        case .stream, .strings: nil
+        }
+    }
+}

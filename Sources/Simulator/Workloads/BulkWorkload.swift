@@ -1,0 +1,83 @@
+import RESP
+
+/// An owner sends commands that take many steps. Each adds or removes whole blocks of elements, so other clients that read and write the
+/// same keys meanwhile must never see a part of a block. The owner checks each reply, and the audit checks what is left.
+final class BulkWorkload: NodeWorkload {
+    /// The keys of the latest rounds.
+    private var watched: [(key: String, kind: BulkKind)] = []
+    /// The last steps of the rounds that were carried out completely.
+    private var finished: [BulkStep] = []
+
+    private var blocks: Blocks { Blocks(size: [6, 12, 30][variant % 3]) }
+
+    override func start() {
+        space.repeating(needsNewestLevel: true) { [self] program, connection in try playRound(program, connection) }
+        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+            for _ in 0..<4 where !watched.isEmpty { try look(program, connection) }
+        }
+    }
+
+    private func playRound(_ program: Program, _ connection: ClientConnection) throws {
+        let (one, other): (String, String) = (space.newKey("one"), space.newKey("other"))
+        let kind: BulkKind = program.random.pick(BulkKind.allCases)
+        watched = watched.suffix(2) + [(one, kind), (other, kind)]
+        var steps: [BulkStep] = kind.steps(one, other, blocks)
+        // Once the key may expire at any moment, only the other clients can check anything.
+        let expires: Bool = program.random.isTrue(perMille: 200)
+        if expires { steps.insert(BulkStep(["PEXPIRE", one, "\(1 + program.random.below(200))"], nil), at: 1) }
+        while !steps.isEmpty {
+            let sent: [BulkStep] = Array(steps.prefix(program.random.pick([1, 1, 3, 20])))
+            steps.removeFirst(sent.count)
+            let responses: [Response] = try connection.send(sent.map { request($0, key: one, program) })
+            for (step, response) in zip(sent, responses) {
+                guard response.isDone else { return }
+                if !expires { try check(step, response, program) }
+            }
+            if steps.isEmpty, !expires, finished.count < 20 { finished += sent.suffix(1) }
+        }
+        if kind != .strings { try restore(one, as: other, program, connection) }
+    }
+
+    private func request(_ step: BulkStep, key: String, _ program: Program) -> Request {
+        let isPlain: Bool = step.commands.count == 1 && program.random.isTrue(perMille: 500)
+        return Request(isPlain ? .plain : space.run.way(program, commandCount: step.commands.count), keys: [key], step.commands)
+            .expecting("NOGROUP", "requires the key to exist", "no such key", "index out of range", "over the limit")
+    }
+
+    private func check(_ step: BulkStep, _ response: Response, _ program: Program) throws {
+        guard let expected: [String] = step.reply, let words: [String] = response.values.last?.words else { return }
+        try program.expect(words.sorted() == expected.sorted(), "steps: \(step.commands[0].prefix(4)) gives \(words), and not \(expected)")
+    }
+
+    private func restore(_ source: String, as target: String, _ program: Program, _ connection: ClientConnection) throws {
+        guard case .bulk(let dump) = try connection.send(Request(["DUMP", source])).value else { return }
+        var request: Request = Request(["RESTORE", target, "0", Request.payloadWord, "REPLACE"])
+        request.payload = dump
+        _ = try connection.send(request)
+    }
+
+    private func look(_ program: Program, _ connection: ClientConnection) throws {
+        let (key, kind): (String, BulkKind) = program.random.pick(watched)
+        let length: [String] = kind.length(key, blocks)
+        let sizes: [Int]
+        switch program.random.below(4) {
+        case 0:
+            let local: ClientConnection = ClientConnection(program, database: space.database, readsLocally: true)
+            sizes = try local.send(Request(length)).values.compactMap(\.number)
+        case 1: sizes = try connection.send(Request(kind.listing(key, blocks), space.run.way(program))).values.map(kind.size(ofListing:))
+        case 2:
+            guard let (add, remove) = kind.visit(key) else { return }
+            let visit: Request = Request(space.run.way(program, commandCount: 3), keys: [key], [add, length, remove])
+            sizes = try connection.send(visit).values.dropFirst().prefix(1).compactMap(\.number).map { $0 - 1 }
+        default: sizes = try connection.send(Request(length, space.run.way(program))).values.compactMap(\.number)
+        }
+        try program.expect(
+            sizes.allSatisfy { $0.isMultiple(of: blocks.size) },
+            "steps: \(key) changes by \(blocks.size) elements at once, and has \(sizes)")
+    }
+
+    override func audit(_ program: Program, at node: SimulatedNode) throws {
+        let connection: ClientConnection = space.connection(program, at: node)
+        for step in finished { try check(step, connection.insist(Request(step.commands[0])), program) }
+    }
+}

@@ -1,0 +1,126 @@
+import Commands
+import Randomness
+import Replica
+import Routing
+import Rows
+import ShardState
+import Testing
+
+/// Commands in steps have the outcomes and leave the keys that they would if each took effect at its own slot, at once.
+@Suite struct StepTests {
+    /// A shard that starts again from its records after every entry.
+    private struct Shard {
+        let workMax: UInt16?
+        var machine = StateMachine()
+        var rows = MemoryRows()
+        var outcomes: [UInt64: Outcome] = [:]
+        private var records: [UInt64: [UInt8]] = [:]
+        private var written: [UInt64: UInt64] = [:]
+
+        init(workMax: UInt16?) { self.workMax = workMax }
+
+        mutating func apply(_ mutation: Mutation, slot: UInt64) throws {
+            var command = SessionCommand(
+                session: SessionID(node: 1, random: 1), sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot,
+                workMax: slot > 1 ? workMax : nil)
+            if case .step = mutation { command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation) }
+            var finished: [UInt64: Outcome] = [:]
+            let outcome = try machine.apply(command, slot: slot, stamp: 0, to: &rows) { turn, _ in
+                if case .finished(let id, let outcome) = turn { finished[id.sequence] = outcome }
+            }
+            if command.session != .none { outcomes[slot] = outcome }
+            outcomes.merge(finished) { $1 }
+            for record in machine.deferred.takeChanges(since: &written) { records[record.id] = record.bytes }
+            let restarted = try DeferredCommands(records: records)
+            #expect(restarted == machine.deferred)
+            machine = StateMachine(sessions: machine.sessions, absentKeys: machine.absentKeys, deferred: restarted)
+        }
+    }
+
+    private static func randomCommand(_ random: inout SplitMix64) -> String {
+        func pick(_ words: String...) -> String { words.randomElement(using: &random) ?? "" }
+        func number(_ limit: Int = 40) -> Int { Int.random(in: 0..<limit, using: &random) }
+        func many(_ item: (Int) -> String) -> String { (0...number()).map { _ in item(number(60)) }.joined(separator: " ") }
+        let (l, s, z, h, x) = (pick("l1", "l2"), pick("s1", "s2"), pick("z1", "z2"), pick("h1", "h2"), pick("x1", "x2"))
+        let (any, fields) = (pick(l, s, z, h, x, "other"), many { "f\($0)" })
+        return pick(
+            "RPUSH \(l) " + many { "\($0 % 7)" }, "LPUSH \(l) " + many { "\($0 % 7)" }, "LTRIM \(l) \(number()) \(-1 - number())",
+            "LREM \(l) \(number(20) - 10) \(number(7))", "LINSERT \(l) \(pick("BEFORE", "AFTER")) \(number(8)) new",
+            "LSET \(l) \(number(80) - 40) 7", "\(pick("LPOP", "RPOP")) \(l) \(number())", "LMPOP 2 l1 l2 LEFT COUNT \(1 + number())",
+            "SADD \(s) " + many { "\($0)" }, "SADD \(s) " + many { "\($0)" }, "SREM \(s) " + many { "\($0)" },
+            "\(pick("SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE")) \(pick(s, s, any)) \(pick("s1 s2", "s2 s1", "s1", "s1 " + any))",
+            "ZADD \(z) \(pick("", "", "GT CH", "NX")) " + many { "\($0 % 9) \($0)" }, "ZADD \(z) " + many { "\($0) \($0)" },
+            "ZREM \(z) " + many { "\($0)" }, "ZREMRANGEBYSCORE \(z) \(number(9)) \(number())",
+            "ZREMRANGEBYRANK \(z) \(number(9)) \(number())",
+            "\(pick("ZPOPMIN", "ZPOPMAX")) \(z) \(number())", "ZDIFFSTORE \(z) 2 \(pick("z1 z2", "z2 z1", "z1 s1"))",
+            "\(pick("ZUNIONSTORE", "ZINTERSTORE")) \(pick(z, any)) 2 z1 \(pick("z2", "s1")) WEIGHTS 2 -1 AGGREGATE \(pick("SUM", "MIN"))",
+            "ZRANGESTORE \(z) \(pick("z1", "z2")) \(pick("2 -3", "1 30 REV", "3 50 BYSCORE LIMIT 2 25"))",
+            "HSET \(h) " + many { "f\($0) \($0)" }, "HSET \(h) " + many { "f\($0) v" }, "HDEL \(h) " + fields,
+            "HPEXPIRE \(h) \(pick("0", "9", "30", "9000")) FIELDS \(fields.split(separator: " ").count) " + fields,
+            "MULTI;" + many { _ in "XADD \(x) * f v;" } + "EXEC", "XTRIM \(x) MAXLEN \(number())", "XADD \(x) MAXLEN \(number()) * f v",
+            "XGROUP CREATE \(x) g 0", "XREADGROUP GROUP g \(pick("c", "d")) COUNT \(1 + number()) STREAMS \(x) >",
+            pick("XGROUP DELCONSUMER \(x) g c", "XGROUP DESTROY \(x) g"), "COPY \(l) \(pick("l1", "l2", any)) REPLACE",
+            "COPY \(any) \(any.dropLast())\(pick("1", "2")) \(pick("REPLACE", "REPLACE", "", "DB 1"))", "PEXPIRE \(any) \(number(99))",
+            "RESTORE \(any.dropLast())\(pick("1", "2")) 0 \(any) REPLACE", "RESTORE \(x) 0 \(pick("x1", "x2")) REPLACE",
+            "MSET " + many { "k\($0) v" }, "DEL " + many { "k\($0)" } + " " + pick("", "", any),
+            pick("FLUSHDB", "RENAME other k1", "INCR k1"),
+            "MULTI;SADD \(s) " + many { "\($0)" } + ";SCARD \(s);COPY \(z) other REPLACE;LTRIM \(l) 20 -1;LLEN \(l);EXEC")
+    }
+
+    /// What the gateway makes of commands that are separated by semicolons. `RESTORE` names a key instead of its payload.
+    private func commands(_ lines: String, _ client: TestClient) throws -> [Command] {
+        let count = client.service.requests.count
+        for line in lines.split(separator: ";") {
+            var words = line.split(separator: " ").map { Array($0.utf8) }
+            if line.hasPrefix("RESTORE") {
+                _ = try client.received()
+                try client.send(request([Array("DUMP".utf8), words[3]]))
+                words[3] = Array(try client.receivedBytes().drop { $0 != 10 }.dropFirst().dropLast(2))
+            }
+            try client.send(request(words))
+        }
+        _ = try client.received()
+        return client.service.requests[count...].compactMap { if case .command(let command) = $0 { command } else { nil } }
+    }
+
+    @Test(arguments: 1...12 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
+        var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))
+        var (slot, stepCount, lines): (UInt64, Int, [UInt64: String]) = (1, 0, [:])
+        try whole.apply(.openSession(timeToLive: .max), slot: slot)
+        try stepped.apply(.openSession(timeToLive: .max), slot: slot)
+        let reads = ["l1", "l2", "s1", "s2", "z1", "z2", "h1", "h2", "x1", "x2", "other", "k1", "k2"].map {
+            "LRANGE \($0) 0 -1;SMEMBERS \($0);ZRANGE \($0) 0 -1 WITHSCORES;HGETALL \($0);XINFO STREAM \($0) FULL COUNT 0;PEXPIRETIME \($0);"
+        }
+        let queries = try commands(reads.joined(), client).compactMap { if case .query(let query) = $0 { query } else { nil } }
+        for _ in 0..<40 {
+            for _ in 0..<6 {
+                let line = Self.randomCommand(&random)
+                for case .mutation(let mutation) in try commands(line, client) {
+                    slot += 1
+                    lines[slot] = line
+                    try whole.apply(mutation, slot: slot)
+                    try stepped.apply(mutation, slot: slot)
+                }
+                while !stepped.machine.deferred.isIdle, Bool.random(using: &random) {
+                    (slot, stepCount) = (slot + 1, stepCount + 1)
+                    try stepped.apply(.step(workMax: workMax), slot: slot)
+                }
+            }
+            for _ in 0..<10_000 where !stepped.machine.deferred.isIdle {
+                (slot, stepCount) = (slot + 1, stepCount + 1)
+                try stepped.apply(.step(workMax: workMax), slot: slot)
+            }
+            for (slot, line) in lines.sorted(by: { $0.key < $1.key }) {
+                try #require(stepped.outcomes[slot] == whole.outcomes[slot], "\(line)")
+            }
+            for query in queries {
+                let answer = try stepped.machine.answer(query, from: stepped.rows)
+                try #require(answer == whole.machine.answer(query, from: whole.rows), "\(query) after \(lines.sorted { $0.key < $1.key })")
+            }
+            lines = [:]
+        }
+        #expect(stepCount > 20)
+    }
+}

@@ -1,0 +1,60 @@
+import Commands
+import Paxos
+import Replica
+import ShardState
+import Storage
+import Testing
+
+@Suite struct LongCommandTests {
+    private func apply(_ entry: SlottedEntry, to replica: OpenReplica, of replicas: Replicas) {
+        replica.ledger.commit(LedgerWrite(number: entry.slot.rawValue, entries: [entry], chosenUpTo: entry.slot))
+        replica.table.apply([entry])
+        for _ in 1...3 { replicas.executor.runDelayed() }
+    }
+
+    private func slotted(_ command: SessionCommand, at slot: UInt64) -> SlottedEntry {
+        SlottedEntry(slot: Slot(slot), entry: Entry(ballot: ballot(1), stamp: Stamp(rawValue: slot), content: .command(command.bytes)))
+    }
+
+    @Test func aLongCommandGoesOnAfterACrashAtAnyStep() throws {
+        var replicas = Replicas()
+        var replica = try replicas.open()
+        let elements = (0..<40).map { bytes("\($0)") }
+        let copy = SessionCommand(
+            session: session, sequence: 3, answeredBelow: 3, mutation: .request("COPY list copy"), time: 30, answerBytesMax: 1000,
+            workMax: 60)
+        for entry in [opening, entry(2, .request("RPUSH list ?", elements)), slotted(copy, at: 3)] {
+            apply(entry, to: replica, of: replicas)
+        }
+        var slot: UInt64 = 3
+        while slot < 100, try shell(replicas.tablePath(), "SELECT slot, state FROM deferred_commands") == "3|running" {
+            let next = try replicas.crashed()
+            replica.close()
+            (replicas, replica, slot) = (next, try next.open(), slot + 1)
+            let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: 60))
+            apply(slotted(step, at: slot), to: replica, of: replicas)
+        }
+        replica.close()
+        #expect(slot > 5)
+        let copied = try shell(replicas.tablePath(), "SELECT group_concat(value) FROM lists WHERE key = 'copy'")
+        #expect(copied == (0..<40).map { "\($0)" }.joined(separator: ","))
+    }
+
+    @Test func longValuesGoWithTheirElements() throws {
+        let (replicas, recorder) = (Replicas(), Recorder())
+        let replica = try replicas.open(recorder)
+        let long = bytes(String(repeating: "x", count: 2000))
+        apply(opening, to: replica, of: replicas)
+        let edits: [(Mutation, longCount: Int)] = [
+            (.request("HSET hash a ? b ? c ? d ?", [long], [long], [long], [long]), 4), (.request("HSET hash a short"), 3),
+            (.request("HSET hash b ?", [long + long]), 3), (.request("HDEL hash c"), 2), (.request("DEL hash"), 0),
+        ]
+        for (index, (mutation, longCount)) in edits.enumerated() {
+            apply(entry(UInt64(index + 2), mutation), to: replica, of: replicas)
+            #expect(try shell(replicas.tablePath(), "SELECT count(*) FROM long_values") == "\(longCount)")
+            if index == 3 { #expect(try shell(replicas.tablePath(), "SELECT length(value) FROM hashes ORDER BY field") == "5\n4000\n2000") }
+        }
+        #expect(recorder.seen.failures.isEmpty)
+        replica.close()
+    }
+}
