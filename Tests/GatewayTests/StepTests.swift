@@ -116,8 +116,8 @@ import Testing
                 try #require(stepped.outcomes[slot] == whole.outcomes[slot], "\(line)")
             }
             for query in queries {
-                let answer = try stepped.machine.answer(query, from: stepped.rows)
-                try #require(answer == whole.machine.answer(query, from: whole.rows), "\(query) after \(lines.sorted { $0.key < $1.key })")
+                let answers = try [stepped, whole].map { try $0.machine.answer(query, from: $0.rows) }
+try #require(answers[0] == answers[1], "\(query) after \(lines.sorted { $0.key < $1.key })")
             }
             lines = [:]
         }

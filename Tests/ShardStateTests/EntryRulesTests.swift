@@ -21,12 +21,13 @@ import Testing
         let pop = try Mutation.request("LPOP list 5")
         for mutation in [pop, .transaction(Transaction(conditions: [], commands: [.mutation(pop)]))] {
             var proposal = command(mutation).bytes
-            #expect(SessionCommand.needsAnswerLimit(proposal) && SessionCommand.isReadable(proposal, atLevel: 2))
-            SessionCommand.add(answerBytesMax: 77, to: &proposal)
-            #expect(try SessionCommand(bytes: proposal) == command(mutation, limit: 77))
+            #expect(SessionCommand.needsLimits(proposal) && SessionCommand.isReadable(proposal, atLevel: 2))
+            SessionCommand.add(answerBytesMax: 77, workMax: 500, to: &proposal)
+            let read = try SessionCommand(bytes: proposal)
+#expect(read.mutation == mutation && read.time == command(mutation).time && read.answerBytesMax == 77 && read.workMax == 500)
             #expect(!SessionCommand.isReadable(proposal, atLevel: 3), "a second limit would make the entry unreadable")
         }
-        #expect(!SessionCommand.needsAnswerLimit(command(.set("a", "b")).bytes))
+        #expect(!SessionCommand.needsLimits(command(.set("a", "b")).bytes))
     }
 
     @Test(arguments: [65_535, 65_536, 70_000]) func aFirstKeyOfAnyLengthIsEncoded(length: Int) throws {

@@ -1,6 +1,7 @@
 import Commands
 import Paxos
 import Replica
+import Rows
 import ShardState
 import Storage
 import Testing

@@ -100,12 +100,22 @@ final class EncodingService: CommandService {
     /// The next command of the session. Every other one is an entry of release 0.2.0, without a limit for its answer.
     func entry(for mutation: Mutation) -> [UInt8] {
         let slot = table.appliedUpTo + 1
-        var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
-        if slot.isMultiple(of: 2), SessionCommand.needsAnswerLimit(bytes) { SessionCommand.add(answerBytesMax: 600, to: &bytes) }
+ var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
+        if slot.isMultiple(of: 2), SessionCommand.needsLimits(bytes) { SessionCommand.add(answerBytesMax: 600, workMax: 100, to: &bytes) }
         return bytes
     }
 
-    func reply(to command: Command) -> ServiceReply {
+    /// Takes the steps of a long command.
+private func finished(_ first: Outcome) throws -> Outcome {
+var outcome = first
+while !table.machine.deferred.isIdle {
+let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: 100))
+try table.apply(step, slot: table.appliedUpTo + 1, stamp: 0) { turn, _ in if case .finished(_, let last) = turn { outcome = last } }
+}
+return outcome
+}
+
+func reply(to command: Command) -> ServiceReply {
         do {
             let outcome: Outcome
             switch command {
@@ -118,7 +128,7 @@ final class EncodingService: CommandService {
                 entries.append(bytes)
                 if try SessionCommand(bytes: bytes).mutation != mutation { violation = "a mutation is decoded as it was encoded" }
                 if bytes.count > 2 * command.byteCount + 64 { violation = "the estimate of a command's size is at least half of it" }
-                outcome = try table.apply(bytes: bytes, slot: table.appliedUpTo + 1, stamp: 0)
+                outcome = try finished(table.apply(bytes: bytes, slot: table.appliedUpTo + 1, stamp: 0))
             }
             if try Outcome(bytes: outcome.bytes) != outcome { violation = "an outcome is decoded as it was encoded" }
             if outcome.bytes.count > outcome.byteCount { violation = "an outcome is no longer than its estimate" }
