@@ -117,7 +117,7 @@ import Testing
             }
             for query in queries {
                 let answers = try [stepped, whole].map { try $0.machine.answer(query, from: $0.rows) }
-try #require(answers[0] == answers[1], "\(query) after \(lines.sorted { $0.key < $1.key })")
+                try #require(answers[0] == answers[1], "\(query) after \(lines.sorted { $0.key < $1.key })")
             }
             lines = [:]
         }

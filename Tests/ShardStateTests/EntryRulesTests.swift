@@ -24,7 +24,7 @@ import Testing
             #expect(SessionCommand.needsLimits(proposal) && SessionCommand.isReadable(proposal, atLevel: 2))
             SessionCommand.add(answerBytesMax: 77, workMax: 500, to: &proposal)
             let read = try SessionCommand(bytes: proposal)
-#expect(read.mutation == mutation && read.time == command(mutation).time && read.answerBytesMax == 77 && read.workMax == 500)
+            #expect(read.mutation == mutation && read.time == command(mutation).time && read.answerBytesMax == 77 && read.workMax == 500)
             #expect(!SessionCommand.isReadable(proposal, atLevel: 3), "a second limit would make the entry unreadable")
         }
         #expect(!SessionCommand.needsLimits(command(.set("a", "b")).bytes))

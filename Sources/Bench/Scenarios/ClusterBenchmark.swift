@@ -49,6 +49,9 @@ package struct ClusterBenchmark: ParsableArguments {
     @Option(help: "How often a node and decree apply are killed while the cluster grows.")
     var kills: Int = 4
 
+    @Option(parsing: .upToNextOption, help: "The types of the large keys.")
+    var types: [LargeKey.Kind] = LargeKey.Kind.allCases
+
     @Option(help: "The first of 200 ports on 127.0.0.1.")
     var port: Int = 17_600
 
@@ -87,7 +90,7 @@ package struct ClusterBenchmark: ParsableArguments {
         case .loops: try scaling.eventLoops(size)
         case .idle: try scaling.idle(shards: size)
         case .datacenter: try scaling.datacenterLoss(nodes: size)
-        case .large: try LargeScenario(testbed: testbed, driver: driver, count: size).run()
+        case .large: try LargeScenario(testbed: testbed, driver: driver, count: size).run(types: types)
         case .overwrites: try storage.overwrites(size)
         case .reader: try storage.readers(seconds: Double(size))
         case .backup: try storage.backup(megabytes: size)

@@ -1,5 +1,9 @@
+import ArgumentParser
+
 /// What `LargeScenario` does with a key of one type, in this order. The key is `a:one`, and results go to `a:other`.
 struct LargeKey {
+    enum Kind: String, CaseIterable, ExpressibleByArgument { case list, set, zset, hash, stream, string }
+
     enum Action {
         /// The commands that add a range of the elements.
         case fill((Range<Int>) -> [[String]])
@@ -14,7 +18,7 @@ struct LargeKey {
         let action: Action
     }
 
-    let type: String
+    let type: Kind
     let steps: [Step]
 
     private static func element(_ number: Int) -> String { "element:\(10_000_000 + number)" }
@@ -80,11 +84,11 @@ struct LargeKey {
             send("COPY aelement:\(10_000_000 + count - 1) one DB 1", 1), send("FLUSHDB"),
         ]
         return [
-            LargeKey(type: "list", steps: list + copies + [send("LTRIM one \(half) -1"), send("LPOP other \(half)", half)]),
-            LargeKey(type: "set", steps: set + copies + setOperations),
-            LargeKey(type: "sorted set", steps: sortedSet + copies + sortedSetOperations),
-            LargeKey(type: "hash", steps: hash + copies + hashOperations),
-            LargeKey(type: "stream", steps: stream + copies + streamOperations), LargeKey(type: "strings", steps: strings),
+            LargeKey(type: .list, steps: list + copies + [send("LTRIM one \(half) -1"), send("LPOP other \(half)", half)]),
+            LargeKey(type: .set, steps: set + copies + setOperations),
+            LargeKey(type: .zset, steps: sortedSet + copies + sortedSetOperations),
+            LargeKey(type: .hash, steps: hash + copies + hashOperations),
+            LargeKey(type: .stream, steps: stream + copies + streamOperations), LargeKey(type: .string, steps: strings),
         ]
     }
 }

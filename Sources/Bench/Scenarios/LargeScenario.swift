@@ -9,8 +9,11 @@ struct LargeScenario {
     let count: Int
 
     /// Each type gets a new cluster.
-    func run() throws -> Rows {
-        try LargeKey.all(count: count).flatMap { key -> Rows in
+    func run(types: [LargeKey.Kind]) throws -> Rows {
+        var driver: DecreeDriver = driver
+        // It limits the time of a read.
+        driver.settings = "timing: { request-timeout: 60s }\n"
+        return try LargeKey.all(count: count).filter { types.contains($0.type) }.flatMap { key -> Rows in
             let cluster: Cluster = try testbed.start(driver)
             defer { cluster.kill(cluster.nodes) }
             var server: Server = try Server(driver.endpoints[0], timeout: 900)

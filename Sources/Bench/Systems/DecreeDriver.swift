@@ -30,6 +30,8 @@ struct DecreeDriver: SystemDriver {
     /// The fields of shard1, shard2 and so on in the cluster file.
     var shards: [String] = [#"keys: "a*", leader: dc1"#, #"keys: "b*", leader: dc2"#]
     var removedNodes: Set<Int> = []
+    /// Further lines of the cluster file.
+    var settings: String = ""
     /// Further arguments of `decree serve`.
     var options: [String] = []
     /// The port of the relay through which one node reaches another; nil for a direct connection.
@@ -50,7 +52,8 @@ struct DecreeDriver: SystemDriver {
             return "  dc\(node + 1): \(removedNodes.contains(node) ? "removed" : fields)\n"
         }
         let shards = shards.enumerated().map { "  shard\($0 + 1): { \($1) }\n" }
-        try "cluster: bench\nnodes:\n\(nodes.joined())shards:\n\(shards.joined())".write(toFile: path, atomically: true, encoding: .utf8)
+        try "cluster: bench\n\(settings)nodes:\n\(nodes.joined())shards:\n\(shards.joined())".write(
+            toFile: path, atomically: true, encoding: .utf8)
     }
 
     func command(_ node: Int, _ directory: String) -> [String] { [program, "serve"] + arguments(node, directory) + options }

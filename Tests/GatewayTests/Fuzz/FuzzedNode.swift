@@ -100,22 +100,24 @@ final class EncodingService: CommandService {
     /// The next command of the session. Every other one is an entry of release 0.2.0, without a limit for its answer.
     func entry(for mutation: Mutation) -> [UInt8] {
         let slot = table.appliedUpTo + 1
- var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
+        var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
         if slot.isMultiple(of: 2), SessionCommand.needsLimits(bytes) { SessionCommand.add(answerBytesMax: 600, workMax: 100, to: &bytes) }
         return bytes
     }
 
     /// Takes the steps of a long command.
-private func finished(_ first: Outcome) throws -> Outcome {
-var outcome = first
-while !table.machine.deferred.isIdle {
-let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: 100))
-try table.apply(step, slot: table.appliedUpTo + 1, stamp: 0) { turn, _ in if case .finished(_, let last) = turn { outcome = last } }
-}
-return outcome
-}
+    private func finished(_ first: Outcome) throws -> Outcome {
+        var outcome = first
+        while !table.machine.deferred.isIdle {
+            let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: 100))
+            try table.apply(step, slot: table.appliedUpTo + 1, stamp: 0) { turn, _ in
+                if case .finished(_, let last) = turn { outcome = last }
+            }
+        }
+        return outcome
+    }
 
-func reply(to command: Command) -> ServiceReply {
+    func reply(to command: Command) -> ServiceReply {
         do {
             let outcome: Outcome
             switch command {
