@@ -37,8 +37,9 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
         switch failure {
         // An earlier attempt of the same command may have been applied.
         case .noSession, .alreadyAnswered: self.init(.indeterminate, "the node's session with the shard has ended")
-        case .sessionFull, .outOfOrder, .expiryPending, .keysElsewhere, .transferOutdated, .shardNotEmpty:
+        case .sessionFull, .outOfOrder, .expiryPending, .keysElsewhere, .transferOutdated, .shardNotEmpty, .locked, .takesLong:
             self.init(.unavailable, "the shard has not taken the command: nothing has happened")
+        case .deferred: self.init(.indeterminate, "the command waits in the shard's log")
         case .answersTooLarge: self.init(.refused, "the answers of this transaction are too large: nothing has happened")
         case .wrongKind: self.init(.refused, "the key has another kind of value")
         case .notAnInteger, .overflow, .valueTooLarge, .notADecimal, .notFinite, .noSuchKey, .comparisonTooLarge, .noLibrary,
