@@ -84,11 +84,10 @@ package struct ReadTime: Hashable, Sendable {
     /// If set, no answer may depend on a key that has expired after the log's time, since another leader might still find the key.
     /// Such an answer is `Outcome.failed(.expiryPending)`.
     package let followsLog: Bool
-    /// The answer may lack deferred commands that have not begun.
-    package let passesWaiting: Bool
+    package let wait: DeferredCommands.Wait
 
-    package init(time: UInt64 = 0, followsLog: Bool = false, passesWaiting: Bool = false) {
-        self.passesWaiting = passesWaiting
+    package init(time: UInt64 = 0, followsLog: Bool = false, wait: DeferredCommands.Wait = .writers) {
+        self.wait = wait
         self.time = time
         self.followsLog = followsLog
     }

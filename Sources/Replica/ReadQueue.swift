@@ -14,7 +14,7 @@ struct ReadQueue {
         let arrivedAt: Instant
         /// The ballot under which this replica led when the read arrived; nil for a local read.
         let ballot: Ballot?
-        /// A local read waits here for deferred commands. The leader's client sends its read through the log, and a script runs again.
+        /// The node's own read waits here for deferred commands. That of a client goes through the log, and a script runs again.
         var waitsForLocks: Bool = false
     }
 

@@ -221,11 +221,16 @@ final class Replica {
         return readStatus.leaseHolds(at: now) ? now : nil
     }
 
-    /// Reads this replica's table with bounded staleness. Keys expire by the group's time or, with `atLogTime`, by the log's.
-    func readLocally(_ query: Query, atLogTime: Bool = false, completion: @escaping (ServiceReply) -> Void) {
+    /// Reads this replica's table with bounded staleness. A client's read may be answered `locked`.
+    func readLocally(_ query: Query, completion: @escaping (ServiceReply) -> Void) {
         guard reads.count < limits.readsMax else { return refuseAsBusy(.local(completion)) }
-        let read = ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil, waitsForLocks: !atLogTime)
-        if atLogTime { startAlone(query, read, at: ReadTime()) } else { start(query, read) }
+        start(query, ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil, waitsForLocks: !query.isOfClient))
+    }
+
+    /// The same for a script. Keys expire by the log's time.
+    func read(_ query: Query, waitingFor wait: DeferredCommands.Wait, completion: @escaping (ServiceReply) -> Void) {
+        guard reads.count < limits.readsMax else { return refuseAsBusy(.local(completion)) }
+        startAlone(query, ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil), at: ReadTime(wait: wait))
     }
 
     private func start(_ query: Query, _ read: ReadQueue.Read) {
@@ -316,7 +321,7 @@ final class Replica {
 
     /// A step may have freed their keys. They need not be fresher than the table, so they pass commands that have not begun.
     private func retryLocked() {
-        for (query, read) in reads.takeLocked() { startAlone(query, read, at: ReadTime(time: expiry.time ?? 0, passesWaiting: true)) }
+        for (query, read) in reads.takeLocked() { startAlone(query, read, at: ReadTime(time: expiry.time ?? 0, wait: .runningWriters)) }
     }
 
     private func answered(_ read: ReadQueue.Read, _ outcome: Outcome) {

@@ -19,8 +19,7 @@ enum ReplicaAnswer {
     case refused(NodeID, SessionID, UInt64, Refusal)
     /// A procedure's reply that needs no entry.
     case unlogged(ProcedureCall, Bytes)
-    /// A procedure needs keys that deferred commands use.
-    case waitsForKeys(ProcedureCall)
+
     case read(QueryID, Outcome)
     case readRefused(QueryID, Refusal)
 }

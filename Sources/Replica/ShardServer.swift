@@ -284,7 +284,12 @@ package final class ShardServer: CommandExecutor {
             return timing.requestIteration()
         }
         if case .query(let query) = command, isLocal, !forwardsLocalReads {
-            replica.readLocally(query, completion: completion)
+            replica.readLocally(query) { [weak self] reply in
+                // Its keys may never be free. In the log it has a place among the deferred commands.
+                guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
+                self?.clients.execute(command, completion: completion)
+                self?.timing.requestIteration()
+            }
         } else {
             clients.execute(command, completion: completion)
         }
@@ -332,8 +337,6 @@ package final class ShardServer: CommandExecutor {
             loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
         case .unlogged(let call, let reply):
             loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .unlogged(reply)), to: call.origin)
-        case .waitsForKeys(let call):
-            loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .failed(.locked)), to: call.origin)
         case .refused(let origin, let session, let sequence, let refusal):
             loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
         case .read(let id, let outcome) where id.node == settings.node:

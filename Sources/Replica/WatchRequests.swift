@@ -29,7 +29,7 @@ final class WatchRequests {
             complete(found, of: keys, for: id)
             return true
         case .readRefused(let id, _): _ = takeKeys(of: id)
-        case .applied, .refused, .unlogged, .waitsForKeys: break
+        case .applied, .refused, .unlogged: break
         }
         return false
     }

@@ -47,8 +47,7 @@ final class ShardClient {
     /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
     private var deferred: DeferredWrites
-    /// The leader keeps a procedure waiting for deferred commands, and with it the later writes. None times out before this.
-    private var waitsUntil: Instant = .zero
+
     private var queries: PendingRing<PendingQuery>
     /// The last write that stands for a locked query. Later queries must not come before it.
     private var lastLoggedQuery: UInt64 = 0
@@ -96,6 +95,7 @@ final class ShardClient {
     private final class PendingQuery {
         let query: Query
         let deadline: Instant
+        var firstDeadline: Instant?
         var isSent = false
         var sentAt = Instant.zero
         let completion: Completion
@@ -139,11 +139,13 @@ final class ShardClient {
         sendRun()
     }
 
-    func query(_ query: Query, completion: @escaping Completion) {
+    /// `firstDeadline` is that of a query which has been locked before.
+    func query(_ query: Query, firstDeadline: Instant? = nil, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
         guard queryCount < limits.queriesMax else { return completion(.failed(full)) }
-        let token = queries.append(PendingQuery(query: query, deadline: timing.now + requestTimeout, completion: completion))
-        sendQuery(token)
+        let pending = PendingQuery(query: query, deadline: timing.now + requestTimeout, completion: completion)
+        pending.firstDeadline = firstDeadline
+        sendQuery(queries.append(pending))
     }
 
     private func openSessionIfNeeded() {
@@ -272,7 +274,7 @@ final class ShardClient {
                 deferred.add(CommandID(session: session, sequence: sequence), at: timing.now, completion: completion)
             }
             growWindow()
-        case .failed(.locked) where write.procedure != nil: waitsUntil = timing.now + requestTimeout
+
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(indeterminate))
         case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)
@@ -320,6 +322,9 @@ final class ShardClient {
         guard let first = queries[token] else { return }
         guard first.query.inLog != nil else {
             _ = queries.remove(token)
+            guard timing.now < first.firstDeadline ?? first.deadline else {
+                return first.completion(.failed(.busy("long commands keep keys of shard \(shardName) locked; try again")))
+            }
             lockedQueries = (lockedQueries.all + [first], min(lockedQueries.until, timing.now + Self.retryDelay))
             return
         }
@@ -472,7 +477,7 @@ final class ShardClient {
     /// Deadlines ascend with the numbers, except for the session's own commands, which have none.
     private var firstExpiry: Instant {
         min(
-            max(firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture, waitsUntil),
+            firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture,
             queries[queries.base]?.deadline ?? .distantFuture)
     }
 
@@ -491,7 +496,9 @@ final class ShardClient {
         releaseQueries()
         if now >= deferred.deadline { askForDeferred() }
         if now >= lockedQueries.until {
-            for pending in exchange(&lockedQueries, with: ([], .distantFuture)).all { query(pending.query, completion: pending.completion) }
+            for pending in exchange(&lockedQueries, with: ([], .distantFuture)).all {
+                query(pending.query, firstDeadline: pending.firstDeadline ?? pending.deadline, completion: pending.completion)
+            }
         }
         if let retryAt, now >= retryAt {
             if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }
@@ -524,7 +531,7 @@ final class ShardClient {
 
     private func expire(_ now: Instant) {
         let waited = "\(Int(requestTimeout.milliseconds)) ms"
-        while let number = firstWaiting, let write = writes[number], max(write.deadline, waitsUntil) <= now {
+        while let number = firstWaiting, let write = writes[number], write.deadline <= now {
             _ = writes.remove(number)
             let failure: ServiceFailure =
                 write.openAttempts > 0

@@ -25,7 +25,11 @@ struct Interpreter: Hashable, Sendable {
         answerBytesMax = command?.answerBytesMax.map(Int.init) ?? .max
     }
 
-    func serves(_ mutation: Mutation) -> Bool { transfers.servesAll || transfers.serves(.mutation(mutation)) }
+    func serves(_ mutation: Mutation) -> Bool {
+        // A leader of release 0.2.0 also removes expired keys that are still on their way here.
+        if case .removeExpired = mutation { return true }
+        return transfers.servesAll || transfers.serves(.mutation(mutation))
+    }
 
     /// Carries out a whole command at once. With a `limit`, a transaction that exceeds it changes no row, and throws `TooMuchWork`.
     mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows, limit: WorkLimit? = nil) throws -> Outcome {

@@ -99,6 +99,18 @@ package enum Query: ByteForm, Sendable {
         return kind.rawValue
     }
 
+    /// False for what a node asks for its own work: for a split, a script or its blocked clients. Such a read relies on being answered by its
+    /// own table, in order with the changes that the table reports.
+    package var isOfClient: Bool {
+        switch self {
+        case .get, .count, .randomKey, .scan(_, _, _, _, _?): true
+        case .read(let read): !(read is AwaitElements)
+        case .transaction(let transaction):
+            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.isOfClient } else { false } }
+        default: false
+        }
+    }
+
     /// The feature level at which every node that may lead can answer the query.
     package var neededLevel: UInt16 {
         if case .read(let read) = self { return read.code.level }

@@ -65,7 +65,7 @@ import Testing
         Garbage("GET 'a'b\r\n", "unbalanced quotes in request"),
         Garbage("GET " + String(repeating: "a", count: 70_000), "too big inline request"),
         Garbage(
-            "*2\r\n$40000000\r\n" + String(repeating: "a", count: 40_000_000) + "\r\n$40000000\r\n", "request of more than 67108864 bytes"),
+            "*2\r\n$40000000\r\n" + String(repeating: "a", count: 40_000_000) + "\r\n$40000000\r\n", "request of more than 68157440 bytes"),
     ]
 
     @Test(arguments: garbage) func garbageGetsRedissErrorAndIsClosed(garbage: Garbage) throws {
@@ -85,10 +85,10 @@ import Testing
     @Test func aLongKeyOrValueIsRefusedAndTheConnectionGoesOn() throws {
         let client = try TestClient()
         let key = String(repeating: "k", count: 4096)
-        let value = String(repeating: "v", count: 1_048_576)
+        let value = String(repeating: "v", count: 16 << 20)
         #expect(try client.ask("SET", key, value) == "+OK\r\n")
         #expect(
-            try client.ask("SET", "a", value + value) == "-ERR value of 2097152 bytes is over the limit of 1048576 (value-bytes)\r\n")
+            try client.ask("SET", "a", value + "v") == "-ERR value of 16777217 bytes is over the limit of 16777216 (value-bytes)\r\n")
         #expect(try client.ask("GET", key + "k") == "-ERR key of 4097 bytes is over the limit of 4096 (key-bytes)\r\n")
         #expect(try client.ask("PING") == "+PONG\r\n")
     }

@@ -70,7 +70,7 @@ import Testing
         #expect(sent == ["first", "behindProcedures"])
     }
 
-    @Test(arguments: [(2, 2, "script"), (2, 1000, "first"), (0, 1000, "script")] as [(UInt16, Int, String)])
+    @Test(arguments: [(2, 2, "script"), (2, 2000, "first"), (0, 2000, "script")] as [(UInt16, Int, String)])
     func aTransactionThatIsTooLargeWithItsSourcesWaitsForTheLevel(level: UInt16, count: Int, expected: String) throws {
         client.service.knownLevel = level
         let source = Array(repeating: UInt8(ascii: " "), count: 20_000)

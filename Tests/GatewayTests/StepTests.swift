@@ -22,7 +22,7 @@ import Testing
         mutating func apply(_ mutation: Mutation, slot: UInt64) throws {
             var command = SessionCommand(
                 session: SessionID(node: 1, random: 1), sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot,
-                workMax: slot > 1 ? workMax : nil)
+                answerBytesMax: 1 << 20, workMax: slot > 1 ? workMax : nil)
             if case .step = mutation { command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation) }
             var finished: [UInt64: Outcome] = [:]
             let outcome = try machine.apply(command, slot: slot, stamp: 0, to: &rows) { turn, _ in
@@ -81,6 +81,28 @@ import Testing
         }
         _ = try client.received()
         return client.service.requests[count...].compactMap { if case .command(let command) = $0 { command } else { nil } }
+    }
+
+    @Test func readsWaitForWhatMayChangeTheirAnswers() throws {
+        let client = try TestClient()
+        var (shard, slot): (Shard, UInt64) = (Shard(workMax: 20), 1)
+        try shard.apply(.openSession(timeToLive: .max), slot: slot)
+        func send(_ line: String) throws {
+            for case .mutation(let mutation) in try commands(line, client) {
+                slot += 1
+                try shard.apply(mutation, slot: slot)
+            }
+        }
+        try send("SADD source 1 2 3 4 5 6 7 8 9")
+        #expect(shard.machine.deferred.lock(.rows(keys: [Array("source".utf8)])) && !shard.machine.deferred.lock(.count))
+        for _ in 0..<10 {
+            slot += 1
+            try shard.apply(.step(workMax: 20), slot: slot)
+        }
+        try send("SUNIONSTORE target source")
+        let (deferred, row) = (shard.machine.deferred, Query.rows(keys: [Array("source".utf8)]))
+        #expect(deferred.lock(.count), "a later command of its pipeline may have been seen")
+        #expect(!deferred.lock(row) && deferred.lock(row, for: .users))
     }
 
     @Test(arguments: 1...12 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {

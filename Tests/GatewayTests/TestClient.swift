@@ -14,6 +14,9 @@ final class TestClient {
     convenience init(limits: GatewayLimits = GatewayLimits(), settings: ClusterSettings = ClusterSettings()) throws {
         let eventLoop = EmbeddedEventLoop()
         let loops = LoopSet([eventLoop])
+        var limits = limits
+        // Otherwise the gateway raises a small limit until the longest value fits.
+        if limits.commandBytesMax != GatewayLimits().commandBytesMax { limits.largestCommandBytes = limits.commandBytesMax }
         try self.init(Loop(0, of: loops), SharedGateway(loops: loops, settings: settings, limits: limits), on: eventLoop)
     }
 

@@ -143,6 +143,7 @@ private let n3 = NodeID(rawValue: 3)
         for beat in 1...70 {
             fixture.pass(fixture.settings.heartbeatInterval)
             messageCount += fixture.step(n1, .ticked(random: 0, isCrowded: true)).messages.count
+            try fixture.sync(n1)
             if beat == 48 { #expect(fixture[n1].leads != nil && (30...36).contains(messageCount)) }
         }
         #expect(fixture[n1].leads == nil)

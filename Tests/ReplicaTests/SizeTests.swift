@@ -13,7 +13,7 @@ import Testing
     private func makeShard(supportedLevel: FeatureLevel = .newest) throws -> LoneShard {
         var limits = ShardLimits()
         limits.encodedBytesMax = 1000
-        limits.remoteAnswerBytesMax = 500
+        (limits.remoteAnswerBytesMax, limits.remoteOutcomeBytesMax) = (500, 500)
         let shard = try LoneShard(limits: limits, supportedLevel: supportedLevel)
         shard.run()
         return shard

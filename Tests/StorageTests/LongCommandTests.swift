@@ -41,6 +41,22 @@ import Testing
         #expect(copied == (0..<40).map { "\($0)" }.joined(separator: ","))
     }
 
+    /// A split matches its answers with the changes that the table reports, so they must not come late.
+    @Test func onlyAClientsReadLeavesTheTablesThread() throws {
+        var replicas = Replicas()
+        replicas.limits.readWorkMax = 1
+        let recorder = Recorder()
+        let replica = try replicas.open(recorder)
+        let elements = (0..<40).map { bytes("\($0)") }
+        for entry in [opening, entry(2, .request("RPUSH list ?", elements))] { apply(entry, to: replica, of: replicas) }
+        replica.table.read([.request("LRANGE list 0 -1")])
+        #expect(recorder.lastAnswer == .failed(.takesLong) && recorder.seen.longAnswers == [.values(elements)])
+        let page = Query.elements(of: 1, ElementRange(from: [0], to: [255]), limit: 100)
+        replica.table.read([.transaction(Transaction(conditions: [], commands: [.query(page)]))])
+        #expect(recorder.lastAnswer != .failed(.takesLong) && recorder.seen.longAnswers.count == 1)
+        replica.close()
+    }
+
     @Test func longValuesGoWithTheirElements() throws {
         let (replicas, recorder) = (Replicas(), Recorder())
         let replica = try replicas.open(recorder)

@@ -61,6 +61,8 @@ package protocol WriteOperation: DataOperation {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome?
     /// The hash that it changes, and whose due fields go first.
     var changedHash: Key? { get }
+    /// Whether its key exists from its first step on.
+    var onlyAdds: Bool { get }
     /// The form in which it travels.
     var erased: AnyWrite { get }
 
@@ -191,6 +193,7 @@ extension WriteOperation {
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
     package var onlyRemoves: Bool { false }
     package var changedHash: Key? { nil }
+    package var onlyAdds: Bool { false }
     package var hasShortAnswer: Bool { !keyUses.contains { $0.access == .readWrite } }
     package var mayAnswerManyElements: Bool { false }
     package var isFlush: Bool { false }

@@ -185,6 +185,7 @@ extension HashSet: SlicedWrite {
         set { fieldsAndValues = newValue }
     }
     var itemWork: Int { (Work.lookUp + Work.write) / 2 }
+    package var onlyAdds: Bool { true }
     var groupCount: Int { 2 }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {

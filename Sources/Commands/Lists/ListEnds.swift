@@ -220,6 +220,7 @@ extension ListPush: SlicedWrite {
         set { elements = newValue }
     }
     var itemWork: Int { Work.write }
+    var onlyAdds: Bool { !onlyIfExists }
 
     func joined(_ outcomes: [Outcome]) -> Outcome { outcomes[outcomes.count - 1] }
 

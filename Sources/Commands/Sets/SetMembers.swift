@@ -170,6 +170,7 @@ extension SetAdd: SlicedWrite {
         set { members = newValue }
     }
     var itemWork: Int { Work.lookUp + Work.write }
+    var onlyAdds: Bool { true }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         try proceedInSlices(&progress, on: &rows, in: context)

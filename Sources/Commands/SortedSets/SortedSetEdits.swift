@@ -286,6 +286,7 @@ extension SortedSetAdd: SlicedWrite {
         set { members = newValue }
     }
     var itemWork: Int { RankIndex.changeWork }
+    package var onlyAdds: Bool { !options.contains(.onlyExisting) }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         // An increment can fail, and then the rest must not happen.

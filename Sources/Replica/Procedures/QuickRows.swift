@@ -35,7 +35,7 @@ package final class QuickRows {
     /// The row may have expired at `time`.
     package func row(of key: Key) throws -> FoundRow? {
         try noting {
-            guard machine.transfers.serves(key), !machine.deferred.use(key) else { throw NeedsOwnThread() }
+            guard machine.transfers.serves(key), !machine.deferred.write(key) else { throw NeedsOwnThread() }
             if !tail.table.showsOnlyBase, tail.concerns(key) {
                 usesUnapplied = true
                 try tail.stage(key, &machine)

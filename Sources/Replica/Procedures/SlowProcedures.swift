@@ -24,13 +24,9 @@ final class SlowProcedures {
     /// At most one of each session.
     private var waiting: Deque<Waiting> = []
     private var running: ProcedureView?
-    /// Those that have met keys of deferred commands. They run again once one of those has finished.
-    private var lockedOut: [ProcedureCall] = []
-    /// Whether one has finished during the present run.
+    private var lockedOut: LockedOutProcedures
+    /// Whether a deferred command has finished during the present run.
     private var wereKeysFreed: Bool = false
-    /// When their nodes are next told that they still wait.
-    private var nextNoticeAt: Instant = .distantFuture
-    private let noticeInterval: TimeSpan
     private var unapplied = UnappliedEffects()
     /// Each session's last procedure that has an outcome. A late copy of it does not run.
     private var settledUpTo: [SessionID: UInt64] = [:]
@@ -41,7 +37,7 @@ final class SlowProcedures {
         self.port = port
         self.replica = replica
         hold = WriteHold(replica, timeMax: holdTimeMax)
-        noticeInterval = holdTimeMax / 2
+        lockedOut = LockedOutProcedures(timeMax: holdTimeMax)
     }
 
     /// The replica is gone, and a script may outlive it. Its thread must not wait for rows.
@@ -50,7 +46,7 @@ final class SlowProcedures {
     private var now: Instant { replica.timing.now }
 
     /// The next moment at which `tick` has something to do.
-    var deadline: Instant { min(hold.deadline, nextNoticeAt) }
+    var deadline: Instant { min(hold.deadline, lockedOut.deadline) }
 
     func add(_ call: ProcedureCall, hasConflicted: Bool) {
         followLeader()
@@ -64,16 +60,13 @@ final class SlowProcedures {
             hold.release()
             running?.holdHasEnded()
         }
-        guard nextNoticeAt != .distantFuture, now >= nextNoticeAt else { return }
-        for call in lockedOut { replica.onAnswer(.waitsForKeys(call)) }
-        nextNoticeAt = lockedOut.isEmpty ? .distantFuture : now + noticeInterval
-
+        if lockedOut.deadline != .distantFuture { for call in lockedOut.takeOverdue(at: now) { refuse(call, .busy) } }
     }
 
     func keysWereFreed() {
         wereKeysFreed = true
-        guard !lockedOut.isEmpty else { return }
-        waiting += exchange(&lockedOut, with: []).map { Waiting(call: $0, isExclusive: false) }
+        guard lockedOut.deadline != .distantFuture else { return }
+        waiting += lockedOut.takeAll().map { Waiting(call: $0, isExclusive: false) }
         replica.timing.requestIteration()
     }
 
@@ -96,7 +89,7 @@ final class SlowProcedures {
         unapplied = UnappliedEffects()
         settledUpTo = [:]
         hold.release()
-        for call in exchange(&waiting, with: []).map(\.call) + exchange(&lockedOut, with: []) { refuse(call) }
+        for call in exchange(&waiting, with: []).map(\.call) + lockedOut.takeAll() { refuse(call) }
         running?.fail(.unavailable)
     }
 
@@ -138,7 +131,8 @@ final class SlowProcedures {
             unapplied: { [weak self] in self?.unapplied ?? UnappliedEffects() },
             table: { [weak replica] query, completion in
                 guard let replica else { return completion(nil) }
-                replica.readLocally(query, atLogTime: true) { completion($0.outcome) }
+                // A script whose effects have met a lock runs exclusively.
+                replica.read(query, waitingFor: isExclusive ? .users : .writers) { completion($0.outcome) }
             })
         (running, wereKeysFreed) = (view, false)
         let isEarly = !isExclusive && call.procedure.position != .first && replica.sessions.hasUnapplied(call.id.session)
@@ -165,8 +159,7 @@ final class SlowProcedures {
             repeatExclusively(call)
         case (.needsExclusiveRun?, _): repeatExclusively(call)
         case (.locked?, _):
-            lockedOut.append(call)
-            nextNoticeAt = min(nextNoticeAt, now + noticeInterval)
+            if !lockedOut.add(call, at: now) { refuse(call, .busy) }
             if wereKeysFreed { keysWereFreed() }
         default: refuse(call)
         }

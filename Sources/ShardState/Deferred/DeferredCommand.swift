@@ -17,8 +17,11 @@ struct DeferredCommand: Sendable {
         self.checksum = checksum ?? Checksum.of(command.bytes)
     }
 
+    /// The key of a command that only adds elements.
+    var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
+
     /// Whether keys come and go between its steps. Any other command makes its key in its first step or its last, and then keeps it.
-    var changesKeySet: Bool { if case .transaction = command.mutation { true } else { footprint.writesSeveral } }
+    var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { footprint.writesSeveral } }
 }
 
 /// How far a command has come.

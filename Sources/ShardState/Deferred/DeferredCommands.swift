@@ -46,31 +46,46 @@ package struct DeferredCommands: Sendable {
 
     func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) }
     func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } }
-    package func use(_ key: Key) -> Bool { !isIdle && contains { $0.uses(key) } }
+    func use(_ key: Key) -> Bool { !isIdle && contains { $0.uses(key) } }
+    package func write(_ key: Key) -> Bool { !isIdle && contains { $0.writes(key) } }
 
-    /// Whether the rows can't answer a query at the moment. With `passesWaiting` the answer may lack commands that have not begun.
-    package func lock(_ query: Query, passesWaiting: Bool = false) -> Bool {
+    /// Which deferred commands a read has to wait for.
+    package enum Wait: Sendable {
+        /// Those that may change its answer.
+        case writers
+        /// Only those of them that have begun. The answer is then of no single slot.
+        case runningWriters
+        /// For a script that may go on to write what it reads.
+        case users
+    }
+
+    /// Whether the rows can't answer a query at the moment.
+    package func lock(_ query: Query, for wait: Wait = .writers) -> Bool {
         guard !isIdle else { return false }
         switch query {
         case .transaction(let transaction):
             let parts = transaction.commands.compactMap { if case .query(let part) = $0 { part } else { nil } }
-            return (parts + [.modifiedSlots(keys: transaction.conditions.map(\.key))]).contains { lock($0, passesWaiting: passesWaiting) }
-        // A script may go on to write what it reads.
-        case .rows(let keys): return keys.contains(where: use)
+            return (parts + [.modifiedSlots(keys: transaction.conditions.map(\.key))]).contains { lock($0, for: wait) }
+        case .rows(let keys): return keys.contains(where: wait == .users ? use : write)
         case .keySet: return true
         // A split copies any state, and follows its changes.
         case .scan(_, _, _, _, in: nil): return false
-        case .scan(_, _, _, _, let database?), .randomKey(_, let database): return changeKeySet(of: database)
-        case .count: return changeKeySet(of: .first)
-        case .databaseSizes: return changeKeySet(of: nil)
+        case .scan(_, _, _, _, let database?), .randomKey(_, let database): return changeKeySet(of: database, wait)
+        case .count: return changeKeySet(of: .first, wait)
+        case .databaseSizes: return changeKeySet(of: nil, wait)
         case .read(let wait as AwaitElements) where wait.isHint: return false
         default:
             let footprint = Footprint(.query(query))
-            return passesWaiting ? running.contains { $0.footprint.overlaps(footprint) } : overlap(footprint)
+            return wait == .runningWriters ? running.contains { $0.footprint.overlaps(footprint) } : overlap(footprint)
         }
     }
 
-    private func changeKeySet(of database: Database?) -> Bool { running.contains { $0.changesKeySet && $0.footprint.writes(in: database) } }
+    private func changeKeySet(of database: Database?, _ wait: Wait) -> Bool {
+        if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.footprint.writes(in: database) } }
+        // Otherwise a bulk load would keep such reads waiting until its end.
+        let growing = Set(running.compactMap(\.grownKey))
+        return [running, waiting].joined().contains { $0.footprint.writes(in: database) && $0.grownKey.map(growing.contains) != true }
+    }
 
     // MARK: Turns
 

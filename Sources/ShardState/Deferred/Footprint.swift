@@ -76,6 +76,8 @@ struct Footprint: Sendable {
         (wholeDatabases.read | wholeDatabases.written) & Self.bit(Database(of: key)) != 0 || writes.contains(key) || reads.contains(key)
     }
 
+    func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
+
     func uses(_ range: KeyBounds) -> Bool {
         (wholeDatabases.read | wholeDatabases.written) & ~Self.drafts != 0 || writes.contains(where: range.contains)
             || reads.contains(where: range.contains)

@@ -8,6 +8,12 @@ final class BulkWorkload: NodeWorkload {
     /// The last steps of the rounds that were carried out completely.
     private var finished: [BulkStep] = []
 
+    /// A copy, and a key that the same pipeline writes after it.
+    private var marked: (key: String, mark: String)?
+    /// The copies that were made, and those that `KEYS` did not find after their mark.
+    private var kept: [String] = []
+    private var unlisted: [String] = []
+
     private var blocks: Blocks { Blocks(size: [6, 12, 30][variant % 3]) }
 
     override func start() {
@@ -35,7 +41,9 @@ final class BulkWorkload: NodeWorkload {
             }
             if steps.isEmpty, !expires, finished.count < 20 { finished += sent.suffix(1) }
         }
-        if kind != .strings { try restore(one, as: other, program, connection) }
+        guard kind != .strings else { return }
+        try restore(one, as: other, program, connection)
+        if !expires { try copyAndMark(one, program, connection) }
     }
 
     private func request(_ step: BulkStep, key: String, _ program: Program) -> Request {
@@ -60,7 +68,8 @@ final class BulkWorkload: NodeWorkload {
         let (key, kind): (String, BulkKind) = program.random.pick(watched)
         let length: [String] = kind.length(key, blocks)
         let sizes: [Int]
-        switch program.random.below(4) {
+        switch program.random.below(5) {
+        case 4: return try checkOrder(program, connection)
         case 0:
             let local: ClientConnection = ClientConnection(program, database: space.database, readsLocally: true)
             sizes = try local.send(Request(length)).values.compactMap(\.number)
@@ -74,6 +83,23 @@ final class BulkWorkload: NodeWorkload {
         try program.expect(
             sizes.allSatisfy { $0.isMultiple(of: blocks.size) },
             "steps: \(key) changes by \(blocks.size) elements at once, and has \(sizes)")
+    }
+
+    /// Whoever has seen the last write of a pipeline finds the key that an earlier one has made.
+    private func checkOrder(_ program: Program, _ connection: ClientConnection) throws {
+        guard let (key, mark) = marked, try connection.send(Request(["GET", mark])).value.text != nil else { return }
+        let listed: Response = try connection.send(Request(keyless: ["KEYS", key]))
+        // An earlier command of a pipeline may be refused, and a later one carried out.
+        guard listed.isDone, listed.value.words.isEmpty else { return }
+        unlisted.append(key)
+    }
+
+    private func copyAndMark(_ source: String, _ program: Program, _ connection: ClientConnection) throws {
+        let (key, mark): (String, String) = (space.newKey("kept"), space.newKey("mark"))
+        marked = (key, mark)
+        let responses: [Response] = try connection.send([Request(["COPY", source, key]), Request(["SET", mark, "1"])])
+        if responses[0].value.number == 1 { kept.append(key) }
+        try program.expect(!kept.contains(where: unlisted.contains), "steps: KEYS lacks one of \(unlisted), after a later write was seen")
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {

@@ -278,7 +278,8 @@ struct AppliedTable: ~Copyable {
 
     /// Nil if the read is long, and has to wait for another one.
     private func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
-        if machine.deferred.lock(query, passesWaiting: time.passesWaiting) { return .failed(.locked) }
+        if machine.deferred.lock(query, for: time.wait) { return .failed(.locked) }
+        guard query.isOfClient else { return try rows.answer(query, at: time, machine) }
         rows.effort.countMax = rows.effort.count + Self.longReadTurns * readWorkMax
         defer { rows.effort.countMax = .max }
         do {
