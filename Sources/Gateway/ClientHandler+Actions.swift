@@ -289,7 +289,7 @@ extension ClientHandler {
 
     /// A key may have changed after the leader has read it, and before its reply came. So the client gets a second invalidation after the reply.
     private func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {
-        let changed = gateway.shared.clients.withLock { clients in keys.filter { clients.tracking.hasChanged($0, since: client.id) } }
+        let changed = gateway.shared.clients.withLock { $0.tracking.hasRead(client.id, keys) }
         guard !changed.isEmpty, let mode = client.tracking else { return }
         if mode.redirect == nil, client.version == .resp3 {
             answer(.push([.text("invalidate"), .array(changed.map { .bulk(Database.name(of: $0)) })]), client.version)

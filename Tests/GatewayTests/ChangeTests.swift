@@ -55,8 +55,8 @@ import Testing
     }
 
     /// The reply may have the old value. Told before it, the client would keep that for ever.
-    @Test func aChangeDuringTheReadIsToldAfterTheReply() throws {
-        let client = try tracker()
+    @Test(arguments: [false, true]) func aChangeDuringTheReadIsToldAfterTheReply(isBroadcast: Bool) throws {
+        let client = try isBroadcast ? tracker("BCAST") : tracker()
         client.service.answersAtOnce = false
         try client.send(request("GET", "a"))
         client.gateway.changed(change("a", .string("set")))

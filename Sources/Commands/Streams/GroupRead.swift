@@ -106,6 +106,10 @@ package struct GroupRead: WriteOperation {
         open.state.pendingCount += UInt64(pending.count)
         open.state.last = last
         let stream = open.stream.header
+        // Otherwise the count would depend on where a step ends.
+        if open.state.readCount == nil, !context.isSecondLevel {
+            open.state.readCount = try rows.addedCount(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
+        }
         open.state.readCount = try open.state.readCount.map { $0 + UInt64(entries.count) } ?? rows.addedCount(upTo: last, in: stream)
         if last == stream.streamState.last { open.state.readCount = stream.streamState.addedCount }
         try open.save(in: &rows)

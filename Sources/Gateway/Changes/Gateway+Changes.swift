@@ -42,7 +42,8 @@ extension Gateway {
             case .reads: true
             case .optIn: mode.isNextCached == true
             case .optOut: mode.isNextCached != false
-            case .broadcast: false
+            // Only until the reply, which may come after the invalidation.
+            case .broadcast(let prefixes): keys.contains { key in prefixes.contains { key.starts(with: $0) } }
             }
         mode.isNextCached = nil
         client.tracking = mode

@@ -50,8 +50,13 @@ struct Tracking {
         keysMax > 0 && readers.count > keysMax ? Array(readers.keys.prefix(readers.count - keysMax)) : []
     }
 
-    /// Whether a key has changed since the client began to read it. The reply may still have the old value.
-    func hasChanged(_ key: [UInt8], since client: UInt64) -> Bool { !(readers[key]?.contains(client) ?? false) }
+    /// Returns the keys that have changed since the client began to read them. The reply may still have their old values.
+    mutating func hasRead(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
+        let changed = keys.filter { readers[$0]?.contains(client) != true }
+        guard broadcasts[client] != nil else { return changed }
+        for key in keys where readers[key]?.remove(client) != nil && readers[key]?.isEmpty == true { readers[key] = nil }
+        return changed
+    }
 
     /// Returns the invalidations for these keys. A client gets them only for keys that its user may use.
     mutating func changed(_ keys: [[UInt8]]) -> [(client: UInt64, keys: [[UInt8]])] {
