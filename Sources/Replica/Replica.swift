@@ -122,6 +122,10 @@ final class Replica {
         guard sessions.follows(previous, of: lookup) else { return refuse(.notLeader(nil)) }
         guard hasProposalRoom else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
+        if command.count >= Settings.longEntryBytes {
+            step(.longCommandComes(byteCount: command.count))
+            network.flush()
+        }
         var command = command
         if call == nil {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }

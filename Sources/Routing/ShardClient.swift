@@ -74,6 +74,8 @@ final class ShardClient {
         /// The number of times that a leader was sent this write and has not refused it. Above 0 the write may have been applied.
         var openAttempts = 0
         var sentCount: Int = 0
+        /// As it was last sent.
+        var byteCount: Int = 0
         var sentAt = Instant.zero
         let completion: Completion?
 
@@ -219,7 +221,9 @@ final class ShardClient {
             write.sentAt = now
             let command = SessionCommand(
                 session: session, sequence: number, answeredBelow: writes.base, previous: previousMutation, mutation: mutation)
-            send(.propose(session: session, sequence: number, previous: previous, command: command.bytes), leader)
+            let bytes = command.bytes
+            write.byteCount = bytes.count
+            send(.propose(session: session, sequence: number, previous: previous, command: bytes), leader)
         }
     }
 
@@ -469,7 +473,10 @@ final class ShardClient {
     /// When the answer to the oldest write or query that was sent is overdue.
     private var overdueAt: Instant {
         guard leader != nil else { return .distantFuture }
-        let write = writes[writes.base].flatMap { $0.openAttempts > 0 ? $0.sentAt + resendDelay : nil }
+        // A second copy of a long write would only slow the first one down.
+        let write = writes[writes.base].flatMap {
+            $0.openAttempts > 0 ? $0.sentAt + resendDelay * Int64(1 + $0.byteCount / Settings.longEntryBytes) : nil
+        }
         let query = queries[queries.base].flatMap { $0.isSent ? $0.sentAt + resendDelay : nil }
         return min(write ?? .distantFuture, query ?? .distantFuture)
     }

@@ -19,6 +19,7 @@ extension Cluster {
         case .streamsChanged(let nodes): "has streams with \(nodes)"
         case .pauseNoticed: "notices a pause"
         case .confirmationWanted: "is asked to confirm"
+        case .longCommandComes: "expects a long command"
         case .wakeWanted: "is woken"
         case .handoverWanted: "is asked to hand over"
         }

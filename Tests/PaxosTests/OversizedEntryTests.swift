@@ -26,6 +26,17 @@ private let n1 = NodeID(rawValue: 1)
         }
     }
 
+    @Test(arguments: [false, true]) func followersWaitForALeaderThatHasAnnouncedALongCommand(isAnnounced: Bool) throws {
+        var fixture = try Fixture()
+        try fixture.elect(n1)
+        fixture.step(n1, .longCommandComes(byteCount: isAnnounced ? 64 << 20 : 100))
+        try fixture.settle()
+        fixture.pass(fixture.settings.electionTimeout * 4)
+        #expect(!fixture[n1].leaseHolds(at: fixture.now), "it relies on no longer lease")
+        fixture.tick(NodeID(rawValue: 2))
+        #expect(fixture.mail.isEmpty == isAnnounced)
+    }
+
     @Test func aCommandThatNoMessageCarriedIsReplaced() throws {
         #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: 3) == [4])
     }

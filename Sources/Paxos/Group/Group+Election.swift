@@ -4,7 +4,10 @@ extension Group {
     private var mayLead: Bool { isVoter && !isWitness && catchUp.snapshot == nil && table.isRolledForward }
 
     /// When this replica becomes a candidate, unless a leader contacts it first.
-    var electionDueAt: Instant { mayLead ? election.campaignsAt(notBefore: grant.endsAt, settings) : .distantFuture }
+    var electionDueAt: Instant {
+        guard mayLead else { return .distantFuture }
+        return election.campaignsAt(notBefore: max(grant.endsAt, election.contactAt + settings.electionTimeout * patience()), settings)
+    }
 
     mutating func tickElection(_ now: Instant, mayCampaign: Bool, _ output: inout Output) {
         // A candidate may have learned that it has lost its vote, or that it needs a snapshot.

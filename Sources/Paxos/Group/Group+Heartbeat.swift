@@ -13,7 +13,7 @@ extension Group {
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
         // On a crowded node late replies wait in its own queue, and an election would only add to that.
-        if now - heardAt > settings.peerTimeout * (isCrowded ? 5 : 1), heardAt != .distantFuture {
+        if now - heardAt > settings.peerTimeout * max(isCrowded ? 5 : 1, patience()), heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }
@@ -21,6 +21,9 @@ extension Group {
         tickLevel(now, &output)
         if now >= current.nextHeartbeat { sendHeartbeats(now, isCrowded: isCrowded, &output) }
     }
+
+    /// How many times longer than usual a replica may be silent, while long entries are under way.
+    func patience(expecting byteCount: Int = 0) -> Int64 { Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10)) }
 
     /// Asks a quorum at once for the proof of leadership that a read waits for, unless a heartbeat has just left.
     mutating func confirmLeadership(_ now: Instant, _ output: inout Output) {
@@ -35,7 +38,7 @@ extension Group {
         leadership?.invalidateLease(before: since)
     }
 
-    private mutating func sendHeartbeats(_ now: Instant, isCrowded: Bool = false, _ output: inout Output) {
+    mutating func sendHeartbeats(_ now: Instant, isCrowded: Bool = false, expecting byteCount: Int = 0, _ output: inout Output) {
         guard let current = leadership else { return }
         let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
         let interval = settings.heartbeatInterval * (isCrowded ? 3 : isIdle ? 2 : 1)
@@ -44,6 +47,9 @@ extension Group {
         let offer = offerQuiescence(now)
         let holdsLease = leaseHolds(at: now)
         let confirmed = confirmedAt
+        // The leader relies only on the usual lease. A longer grant just keeps the followers from an election.
+        let patience = patience(expecting: byteCount)
+        let askedLease: TimeSpan = settings.leasedReads || patience > 1 ? settings.lease * patience : .zero
         if current.isReady, let confirmed {
             // A leader probes itself. Its chosen index covers everything acknowledged while it certainly led.
             freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: chosen.upTo, appliedUpTo: table.appliedUpTo)
@@ -54,7 +60,7 @@ extension Group {
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
             let message = Heartbeat(
                 ballot: current.ballot, ballotFirst: current.first, chosenUpTo: chosenUpTo, sentAt: now,
-                lease: settings.leasedReads ? settings.lease : .zero,
+                lease: askedLease,
                 lastAcknowledged: acknowledged.upTo >= current.first ? acknowledged : .none,
                 answeredProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAll: storedByAll)
             send(.heartbeat(message), to: follower.node, &output)

@@ -106,6 +106,7 @@ package struct Group: Hashable, Sendable {
         case .streamsChanged(let nodes): streams = nodes
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)
+        case .longCommandComes(let byteCount): sendHeartbeats(now, expecting: byteCount, &output)
         case .handoverWanted: handOverToBestSuccessor(now, &output)
         case .wakeWanted: break
         }

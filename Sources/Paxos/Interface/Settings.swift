@@ -87,6 +87,9 @@ package struct Settings: Hashable, Sendable {
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
     package var electionTimeout: TimeSpan { grantSpan(for: lease) }
 
+    /// An event loop copies such an entry several times, and sends no heartbeat meanwhile.
+    package static let longEntryBytes: Int = 8 << 20
+
     /// A healthy disk needs longer for long entries.
     func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
 

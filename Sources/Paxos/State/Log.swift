@@ -6,6 +6,8 @@ struct Log: Hashable, Sendable {
     private(set) var start: Slot
     private var slots: Deque<Entry?> = []
     private(set) var byteCount = 0
+    /// The bytes of those entries that are long (`Settings.longEntryBytes`).
+    private(set) var longByteCount: Int = 0
 
     init(start: Slot) { self.start = start }
 
@@ -33,12 +35,13 @@ struct Log: Hashable, Sendable {
         invariant(slot >= start, "a dropped entry is not stored again")
         while last < slot { slots.append(nil) }
         let index = start.distance(to: slot)
-        byteCount += entry.byteCount - (slots[index]?.byteCount ?? 0)
+        count(slots[index], times: -1)
+        count(entry, times: 1)
         slots[index] = entry
     }
 
     mutating func dropFirst() {
-        byteCount -= slots.removeFirst()?.byteCount ?? 0
+        count(slots.removeFirst(), times: -1)
         start = start.next
     }
 
@@ -59,5 +62,11 @@ struct Log: Hashable, Sendable {
             slot = slot.next
         }
         return entries
+    }
+
+    private mutating func count(_ entry: Entry?, times factor: Int) {
+        let bytes: Int = entry?.byteCount ?? 0
+        byteCount += factor * bytes
+        if bytes >= Settings.longEntryBytes { longByteCount += factor * bytes }
     }
 }
