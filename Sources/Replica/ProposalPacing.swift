@@ -23,6 +23,14 @@ package struct ProposalPacing: Hashable {
 
     package init() {}
 
+    /// Only peers count that have answered recently.
+    func isQuorumNear(in group: Group, at now: Instant) -> Bool {
+        guard let configuration = group.configuration else { return false }
+        let silenceMax = group.settings.electionTimeout * 2
+        let live = group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + silenceMax } ?? false }
+        return areNear(live.map(\.node), atLeast: configuration.quorum - 1)
+    }
+
     package mutating func recordRoundTrip(_ span: TimeSpan, to node: NodeID) {
         guard let index = roundTrips.firstIndex(where: { $0.node == node }) else {
             return roundTrips.append(RoundTrip(node: node, shortest: span))

@@ -129,7 +129,7 @@ final class Replica {
         var command = command
         if call == nil {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
-            addLimits(to: &command, for: origin)
+            if status.level >= .third, SessionCommand.needsLimits(command) { limits.add(to: &command, of: origin, in: group.configuration) }
         }
         sessions.proposed(sequence, of: lookup, isLogged: call == nil)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
@@ -150,14 +150,6 @@ final class Replica {
         onAnswer(.refused(call.origin, call.id.session, call.id.sequence, refusal))
     }
 
-    /// Writes the limits of its answer and its work into the command. A node with a table gets the answer from there, so no message has to carry it.
-    private func addLimits(to command: inout [UInt8], for origin: NodeID) {
-        guard status.level >= .third, SessionCommand.needsLimits(command) else { return }
-        let hasTable = group.configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : limits.remoteOutcomeBytesMax
-        SessionCommand.add(answerBytesMax: UInt32(clamping: bytesMax), workMax: limits.entryWorkMax, to: &command)
-    }
-
     /// Proposes a command of the leader itself.
     func proposeOwn(_ mutation: Mutation) {
         proposals.addOwn(SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes, of: group.identity.node)
@@ -174,17 +166,7 @@ final class Replica {
         if !commands.isEmpty { step(.proposed(commands, stamp: timing.stamp)) }
     }
 
-    var isQuorumNear: Bool {
-        guard let configuration = group.configuration else { return false }
-        return pacing.areNear(livePeers.map(\.node), atLeast: configuration.quorum - 1)
-    }
-
-    /// The peers that have answered recently.
-    private var livePeers: [PeerProgress] {
-        let now = timing.now
-        let electionTimeout = group.settings.electionTimeout
-        return group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + electionTimeout + electionTimeout } ?? false }
-    }
+    var isQuorumNear: Bool { pacing.isQuorumNear(in: group, at: timing.now) }
 
     /// These commands were never proposed, so the refusal is definite.
     func refuse(_ refused: [Proposal]) {
@@ -288,7 +270,7 @@ final class Replica {
             if isFresh {
                 deliver(outcome, to: read.reader)
             } else if case .local(let completion) = read.reader {
-                completion(.failed(staleFailure))
+                completion(.failed(.stale(shard.name, age: group.staleness(at: timing.now), bound: stalenessMax)))
             }
             return
         }
@@ -304,12 +286,6 @@ final class Replica {
         let status = group.readStatus
         cachedReadStatus = status
         return status
-    }
-
-    private var staleFailure: ServiceFailure {
-        let bound = Int(stalenessMax.milliseconds)
-        let age = group.staleness(at: timing.now).map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
-        return .stale("this datacenter's copy of \(shard.name) \(age); the bound is \(bound) ms: READWRITE asks the leader")
     }
 
     /// The read depends on a key that has expired after the log's time. A local read does not wait for the log.
@@ -503,19 +479,7 @@ final class Replica {
         table.apply(entries)
     }
 
-    /// A follower acknowledges after its own commit. It waits for the table in two cases only: until a start has rolled the table forward,
-    /// since the replica may not become a candidate before, and while the table's backlog is at its limit.
-    ///
-    /// A leader waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose a slot,
-    /// or delays the next apply or write.
-    var awaited: AwaitedCompletions {
-        guard status.leads != nil else {
-            return AwaitedCompletions(commits: true, applied: !status.isRolledForward || status.hasApplyBacklog)
-        }
-        let isNext = log.hasBatch || proposals.hasWork
-        return AwaitedCompletions(
-            commits: isNext || status.choosesWithOwnWrite || feed.handedUpTo < status.chosenUpTo, applied: true)
-    }
+    var awaited: AwaitedCompletions { AwaitedCompletions(status, hasNextWrite: log.hasBatch || proposals.hasWork, isTableCurrent) }
 
     /// Reads rows for a peer. If a snapshot is cheaper, the peer is told that the rows have been compacted.
     private func serve(_ request: LogRequest) {

@@ -73,3 +73,11 @@ extension ServiceFailure {
         }
     }
 }
+
+extension ServiceFailure {
+    /// `age` is nil if the replica does not know it.
+    static func stale(_ shard: String, age: TimeSpan?, bound: TimeSpan) -> ServiceFailure {
+        let state: String = age.map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
+        return .stale("this datacenter's copy of \(shard) \(state); the bound is \(Int(bound.milliseconds)) ms: READWRITE asks the leader")
+    }
+}

@@ -1,9 +1,17 @@
+import Commands
 internal import Paxos
 import Rows
 import ShardState
 
 /// The sizes of what enters a log (docs/protocol.md, "Sizes").
 extension ShardLimits {
+    /// Writes the limits of its answer and its work into the command. A node with a table gets the answer from there, so no message has to carry it.
+    func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?) {
+        let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
+        let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : remoteOutcomeBytesMax
+        SessionCommand.add(answerBytesMax: UInt32(clamping: bytesMax), workMax: entryWorkMax, to: &command)
+    }
+
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.
     package func admits(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedBytesMax }
 

@@ -1,3 +1,4 @@
+internal import Paxos
 import Synchronization
 
 /// Carries storage's completions from its threads to the event loop. Those that arrive while the loop is busy are handed over together.
@@ -83,6 +84,16 @@ package struct AwaitedCompletions: Hashable, Sendable {
     private let applied: Bool
 
     package static let all = AwaitedCompletions(commits: true, applied: true)
+
+    /// A follower acknowledges after its own commit. It waits for the table in two cases only: until a start has rolled the table forward,
+    /// since the replica may not become a candidate before, and while the table's backlog is at its limit.
+    ///
+    /// A leader waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose a slot,
+    /// or delays the next apply or write.
+    init(_ status: GroupStatus, hasNextWrite: Bool, _ isTableCurrent: Bool) {
+        commits = status.leads == nil || hasNextWrite || status.choosesWithOwnWrite || !isTableCurrent
+        applied = status.leads != nil || !status.isRolledForward || status.hasApplyBacklog
+    }
 
     package init(commits: Bool, applied: Bool) {
         self.commits = commits

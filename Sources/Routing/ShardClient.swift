@@ -21,9 +21,7 @@ final class ShardClient {
     private let node: NodeID
     /// The other nodes, those that should have replicas first.
     var peers: [NodeID]
-    private let shardName: String
-    /// Built only once, because an overloaded shard returns it for every command.
-    private let full: ServiceFailure
+    private let failures: ShardFailures
     private let requestTimeout: TimeSpan
     private let limits: ShardLimits
     private let timing: any TimingPort
@@ -32,7 +30,7 @@ final class ShardClient {
 
     private var session: SessionID?
     private var isOpen = false
-    private var writes = PendingRing<Write>()
+    private var writes = PendingRing<PendingWrite>()
     /// The first write that this run has not sent yet, and the write sent before it (0 if there is none).
     private var runNext: UInt64 = 1
     private var runPrevious: UInt64 = 0
@@ -66,49 +64,6 @@ final class ShardClient {
 
     typealias Completion = (ServiceReply) -> Void
 
-    // `Write` and `PendingQuery` are classes, because waiting elements are read and changed in place many times for each command.
-
-    private final class Write {
-        let mutation: Mutation
-        let deadline: Instant
-        /// The number of times that a leader was sent this write and has not refused it. Above 0 the write may have been applied.
-        var openAttempts = 0
-        var sentCount: Int = 0
-        /// As it was last sent.
-        var byteCount: Int = 0
-        var sentAt = Instant.zero
-        let completion: Completion?
-
-        init(mutation: Mutation, deadline: Instant, completion: Completion?) {
-            self.mutation = mutation
-            self.deadline = deadline
-            self.completion = completion
-        }
-
-        /// Whether the outcome says that another command has changed a row that the procedure had read. Then nothing has happened.
-        func wasOvertaken(_ outcome: Outcome) -> Bool {
-            if case .procedure = mutation { outcome == .transaction(nil) } else { false }
-        }
-
-        var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
-        var isOpening: Bool { if case .openSession = mutation { true } else { false } }
-    }
-
-    private final class PendingQuery {
-        let query: Query
-        let deadline: Instant
-        var firstDeadline: Instant?
-        var isSent = false
-        var sentAt = Instant.zero
-        let completion: Completion
-
-        init(query: Query, deadline: Instant, completion: @escaping Completion) {
-            self.query = query
-            self.deadline = deadline
-            self.completion = completion
-        }
-    }
-
     /// With `isLongPolling` the leader answers only after an event, or after `ShardLimits.longPollTime`.
     init(_ settings: ShardServer.Settings, _ timing: any TimingPort, isLongPolling: Bool, send: @escaping (ServiceMessage, NodeID) -> Void)
     {
@@ -118,8 +73,7 @@ final class ShardClient {
         deferred = DeferredWrites(timeout: requestTimeout)
         node = settings.node
         peers = settings.peers
-        shardName = settings.shard.name
-        full = .busy("shard \(shardName) has as many commands waiting as may be; try again")
+        failures = ShardFailures(shardName: settings.shard.name)
         limits = settings.limits
         self.timing = timing
         self.send = send
@@ -135,16 +89,16 @@ final class ShardClient {
 
     func write(_ mutation: Mutation, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard writeCount < limits.writesMax else { return completion(.failed(full)) }
+        guard writeCount < limits.writesMax else { return completion(.failed(failures.full)) }
         openSessionIfNeeded()
-        _ = writes.append(Write(mutation: mutation, deadline: timing.now + requestTimeout, completion: completion))
+        _ = writes.append(PendingWrite(mutation: mutation, deadline: timing.now + requestTimeout, completion: completion))
         sendRun()
     }
 
     /// `firstDeadline` is that of a query which has been locked before.
     func query(_ query: Query, firstDeadline: Instant? = nil, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
-        guard queryCount < limits.queriesMax else { return completion(.failed(full)) }
+        guard queryCount < limits.queriesMax else { return completion(.failed(failures.full)) }
         let pending = PendingQuery(query: query, deadline: timing.now + requestTimeout, completion: completion)
         pending.firstDeadline = firstDeadline
         sendQuery(queries.append(pending))
@@ -156,7 +110,7 @@ final class ShardClient {
         isOpen = false
         restartRun()
         let open = Mutation.openSession(timeToLive: UInt64(limits.sessionTimeToLive.milliseconds))
-        _ = writes.append(Write(mutation: open, deadline: .distantFuture, completion: nil))
+        _ = writes.append(PendingWrite(mutation: open, deadline: .distantFuture, completion: nil))
     }
 
     // MARK: Sending
@@ -280,15 +234,15 @@ final class ShardClient {
             growWindow()
 
         case .failed(.alreadyAnswered):
-            writes.remove(sequence)?.completion?(.failed(indeterminate))
+            writes.remove(sequence)?.completion?(.failed(failures.indeterminate))
         case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)
         case .value(Procedure.diskFullReply) where write.procedure != nil:
             _ = writes.remove(sequence)
             growWindow()
-            write.completion?(.failed(diskFull))
+            write.completion?(.failed(failures.diskFull))
         case _ where write.wasOvertaken(outcome):
             _ = writes.remove(sequence)
-            guard timing.now < write.deadline else { return write.completion?(.failed(overtaken)) ?? () }
+            guard timing.now < write.deadline else { return write.completion?(.failed(failures.overtaken)) ?? () }
             write.openAttempts = 0
             _ = writes.append(write)
             sendRun()
@@ -311,7 +265,7 @@ final class ShardClient {
     /// Their outcomes may have been lost.
     private func askForDeferred() {
         let (open, overdue) = deferred.review(at: timing.now)
-        for completion in overdue { completion(.failed(indeterminate)) }
+        for completion in overdue { completion(.failed(failures.indeterminate)) }
         guard !open.isEmpty else { return }
         query(.deferredOutcomes(open)) { [weak self] reply in
             guard case .outcome(.values(let outcomes)) = reply else { return }
@@ -327,7 +281,7 @@ final class ShardClient {
         guard first.query.inLog != nil else {
             _ = queries.remove(token)
             guard timing.now < first.firstDeadline ?? first.deadline else {
-                return first.completion(.failed(.busy("long commands keep keys of shard \(shardName) locked; try again")))
+                return first.completion(.failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))
             }
             lockedQueries = (lockedQueries.all + [first], min(lockedQueries.until, timing.now + Self.retryDelay))
             return
@@ -348,7 +302,7 @@ final class ShardClient {
 
     /// The leader has answered a procedure as a read. Another attempt may write, so then only the log's answer counts. An earlier command of
     /// the same connection may be sent again, and would take effect after this one.
-    private func finish(_ sequence: UInt64, _ write: Write, unlogged reply: Bytes?) {
+    private func finish(_ sequence: UInt64, _ write: PendingWrite, unlogged reply: Bytes?) {
         guard write.sentCount == 1 else { return }
         guard write.procedure?.position == .first || sequence == writes.base else { return retryLater() }
         finish(sequence, .value(reply))
@@ -378,7 +332,7 @@ final class ShardClient {
         case .busy, .diskFull:
             if refusal == .diskFull { wasDiskFull = true }
             if write.completion != nil, write.openAttempts == 0 {
-                writes.remove(sequence)?.completion?(.failed(refusal == .busy ? leaderBusy : diskFull))
+                writes.remove(sequence)?.completion?(.failed(refusal == .busy ? failures.leaderBusy : failures.diskFull))
             }
             // The leader also refuses the later commands of this run, since they build on the one that it did not take.
             retryLater()
@@ -389,8 +343,8 @@ final class ShardClient {
     private func queryRefused(_ token: UInt64, _ refusal: Refusal) {
         guard queries[token] != nil else { return }
         switch refusal {
-        case .busy: queries.remove(token)?.completion(.failed(leaderBusy))
-        case .diskFull: queries.remove(token)?.completion(.failed(diskFull))
+        case .busy: queries.remove(token)?.completion(.failed(failures.leaderBusy))
+        case .diskFull: queries.remove(token)?.completion(.failed(failures.diskFull))
         case .notLeader(let hint):
             let hint = hint.map(NodeID.init(rawValue:))
             // The node asked before refuses this query, but the client has already sent it to the leader that the hint names.
@@ -406,7 +360,7 @@ final class ShardClient {
         let numbers = writes.numbers
         let isOnlyAttempt = writes[sequence].map { $0.openAttempts <= 1 } ?? false
         var failed: [Completion] = []
-        var retries: [Write] = []
+        var retries: [PendingWrite] = []
         for number in numbers {
             guard let write = writes.remove(number) else { continue }
             if write.isOpening { continue }
@@ -429,21 +383,7 @@ final class ShardClient {
             lastLoggedQuery = writes.next - 1
             for token in queries.numbers { sendQuery(token) }
         }
-        for completion in failed { completion(.failed(indeterminate)) }
-    }
-
-    private var indeterminate: ServiceFailure {
-        .indeterminate("it was handed to shard \(shardName)'s leader, and no answer came: it may have happened")
-    }
-
-    private var leaderBusy: ServiceFailure { .busy("shard \(shardName)'s leader has its hands full; try again") }
-
-    private var overtaken: ServiceFailure {
-        .busy("other commands have changed the keys of this script again and again: nothing happened")
-    }
-
-    private var diskFull: ServiceFailure {
-        .diskFull("the disks of shard \(shardName) have no room: nothing was written; reads and deletes go on, make room")
+        for completion in failed { completion(.failed(failures.indeterminate)) }
     }
 
     // MARK: Leader changes, retries and deadlines
@@ -518,7 +458,7 @@ final class ShardClient {
             resendAll()
         }
         if isOpen, writes.isEmpty, now >= lastSentAt + keepAliveInterval {
-            _ = writes.append(Write(mutation: .keepSession, deadline: .distantFuture, completion: nil))
+            _ = writes.append(PendingWrite(mutation: .keepSession, deadline: .distantFuture, completion: nil))
             sendRun()
         }
     }
@@ -527,7 +467,7 @@ final class ShardClient {
     private func refuseWritesThatNeedRoom() {
         for number in writes.numbers {
             guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsRoom else { continue }
-            writes.remove(number)?.completion?(.failed(diskFull))
+            writes.remove(number)?.completion?(.failed(failures.diskFull))
         }
     }
 
@@ -542,21 +482,13 @@ final class ShardClient {
             _ = writes.remove(number)
             let failure: ServiceFailure =
                 write.openAttempts > 0
-                ? indeterminate : .unavailable("no leader of shard \(shardName) could be reached within \(waited): nothing happened")
+                ? failures.indeterminate
+                : .unavailable("no leader of shard \(failures.shardName) could be reached within \(waited): nothing happened")
             write.completion?(.failed(failure))
         }
         while let query = queries[queries.base], query.deadline <= now {
             _ = queries.remove(queries.base)
-            query.completion(.failed(.unavailable("no leader of shard \(shardName) answered within \(waited)")))
-        }
-    }
-}
-
-extension ServiceMessage {
-    fileprivate var comesFromLeader: Bool {
-        switch self {
-        case .outcome, .answer, .refused(_, _, .busy), .refused(_, _, .diskFull): true
-        default: false
+            query.completion(.failed(.unavailable("no leader of shard \(failures.shardName) answered within \(waited)")))
         }
     }
 }

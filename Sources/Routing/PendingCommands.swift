@@ -1,0 +1,47 @@
+import Commands
+internal import Paxos
+internal import Replica
+import ShardState
+
+// These are classes, because waiting elements are read and changed in place many times for each command.
+
+final class PendingWrite {
+    let mutation: Mutation
+    let deadline: Instant
+    /// The number of times that a leader was sent this write and has not refused it. Above 0 the write may have been applied.
+    var openAttempts: Int = 0
+    var sentCount: Int = 0
+    /// As it was last sent.
+    var byteCount: Int = 0
+    var sentAt: Instant = .zero
+    let completion: ShardClient.Completion?
+
+    init(mutation: Mutation, deadline: Instant, completion: ShardClient.Completion?) {
+        self.mutation = mutation
+        self.deadline = deadline
+        self.completion = completion
+    }
+
+    /// Whether the outcome says that another command has changed a row that the procedure had read. Then nothing has happened.
+    func wasOvertaken(_ outcome: Outcome) -> Bool {
+        if case .procedure = mutation { outcome == .transaction(nil) } else { false }
+    }
+
+    var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
+    var isOpening: Bool { if case .openSession = mutation { true } else { false } }
+}
+
+final class PendingQuery {
+    let query: Query
+    let deadline: Instant
+    var firstDeadline: Instant?
+    var isSent: Bool = false
+    var sentAt: Instant = .zero
+    let completion: ShardClient.Completion
+
+    init(query: Query, deadline: Instant, completion: @escaping ShardClient.Completion) {
+        self.query = query
+        self.deadline = deadline
+        self.completion = completion
+    }
+}

@@ -1,0 +1,27 @@
+internal import Replica
+
+/// What a `ShardClient` tells its callers when a command has no outcome.
+struct ShardFailures {
+    let shardName: String
+    /// Built only once, because an overloaded shard returns it for every command.
+    let full: ServiceFailure
+
+    init(shardName: String) {
+        self.shardName = shardName
+        full = .busy("shard \(shardName) has as many commands waiting as may be; try again")
+    }
+
+    var indeterminate: ServiceFailure {
+        .indeterminate("it was handed to shard \(shardName)'s leader, and no answer came: it may have happened")
+    }
+
+    var leaderBusy: ServiceFailure { .busy("shard \(shardName)'s leader has its hands full; try again") }
+
+    var overtaken: ServiceFailure {
+        .busy("other commands have changed the keys of this script again and again: nothing happened")
+    }
+
+    var diskFull: ServiceFailure {
+        .diskFull("the disks of shard \(shardName) have no room: nothing was written; reads and deletes go on, make room")
+    }
+}
