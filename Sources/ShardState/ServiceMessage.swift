@@ -46,6 +46,13 @@ package enum Refusal: Hashable, Sendable {
 }
 
 extension ServiceMessage {
+    package var comesFromLeader: Bool {
+        switch self {
+        case .outcome, .answer, .refused(_, _, .busy), .refused(_, _, .diskFull): true
+        default: false
+        }
+    }
+
     /// The largest answer that a node of release 0.2.0 takes.
     package static let earlierAnswerBytesMax: Int = 15 << 20
 
