@@ -16,6 +16,7 @@ struct LargeScenario {
         return try LargeKey.all(count: count).filter { types.contains($0.type) }.flatMap { key -> Rows in
             let cluster: Cluster = try testbed.start(driver)
             defer { cluster.kill(cluster.nodes) }
+            try cluster.wait("the preferred leader") { driver.leader() == 0 }
             var server: Server = try Server(driver.endpoints[0], timeout: 900)
             var (rows, dump): (Rows, [UInt8]) = ([], [])
             for step in key.steps {
