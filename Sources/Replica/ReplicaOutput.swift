@@ -19,7 +19,6 @@ enum ReplicaAnswer {
     case refused(NodeID, SessionID, UInt64, Refusal)
     /// A procedure's reply that needs no entry.
     case unlogged(ProcedureCall, Bytes)
-
     case read(QueryID, Outcome)
     case readRefused(QueryID, Refusal)
 }

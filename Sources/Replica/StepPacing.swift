@@ -12,7 +12,6 @@ struct StepPacing {
 
     /// Call it while a step is wanted. Returns true if the caller has to propose one.
     mutating func takeStep(under ballot: Ballot, isQuorumNear: Bool) -> Bool {
-
         if self.ballot != ballot { (self.ballot, inFlightCount) = (ballot, 0) }
         guard inFlightCount == 0 || inFlightCount < Self.farInFlightMax && !isQuorumNear else { return false }
         inFlightCount += 1

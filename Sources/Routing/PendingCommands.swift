@@ -34,6 +34,7 @@ final class PendingWrite {
 final class PendingQuery {
     let query: Query
     let deadline: Instant
+    /// That of its first attempt, if it has been locked before. Each attempt has a new `deadline`, since those have to ascend.
     var firstDeadline: Instant?
     var isSent: Bool = false
     var sentAt: Instant = .zero

@@ -45,7 +45,6 @@ final class ShardClient {
     /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
     private var deferred: DeferredWrites
-
     private var queries: PendingRing<PendingQuery>
     /// The last write that stands for a locked query. Later queries must not come before it.
     private var lastLoggedQuery: UInt64 = 0
@@ -232,7 +231,6 @@ final class ShardClient {
                 deferred.add(CommandID(session: session, sequence: sequence), at: timing.now, completion: completion)
             }
             growWindow()
-
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(failures.indeterminate))
         case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)

@@ -6,7 +6,7 @@ extension Group {
     /// When this replica becomes a candidate, unless a leader contacts it first.
     var electionDueAt: Instant {
         guard mayLead else { return .distantFuture }
-        return election.campaignsAt(notBefore: max(grant.endsAt, election.contactAt + settings.electionTimeout * patience()), settings)
+        return election.campaignsAt(notBefore: max(grant.endsAt, election.contactAt + settings.electionTimeout * timeoutFactor()), settings)
     }
 
     mutating func tickElection(_ now: Instant, mayCampaign: Bool, _ output: inout Output) {

@@ -13,7 +13,7 @@ extension Group {
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
         // On a crowded node late replies wait in its own queue, and an election would only add to that.
-        if now - heardAt > settings.peerTimeout * max(isCrowded ? 5 : 1, patience()), heardAt != .distantFuture {
+        if now - heardAt > settings.peerTimeout * max(isCrowded ? 5 : 1, timeoutFactor()), heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }
@@ -23,7 +23,9 @@ extension Group {
     }
 
     /// How many times longer than usual a replica may be silent, while long entries are under way.
-    func patience(expecting byteCount: Int = 0) -> Int64 { Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10)) }
+    func timeoutFactor(expecting byteCount: Int = 0) -> Int64 {
+        Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10))
+    }
 
     /// Asks a quorum at once for the proof of leadership that a read waits for, unless a heartbeat has just left.
     mutating func confirmLeadership(_ now: Instant, _ output: inout Output) {
@@ -48,8 +50,8 @@ extension Group {
         let holdsLease = leaseHolds(at: now)
         let confirmed = confirmedAt
         // The leader relies only on the usual lease. A longer grant just keeps the followers from an election.
-        let patience = patience(expecting: byteCount)
-        let askedLease: TimeSpan = settings.leasedReads || patience > 1 ? settings.lease * patience : .zero
+        let timeoutFactor = timeoutFactor(expecting: byteCount)
+        let askedLease: TimeSpan = settings.leasedReads || timeoutFactor > 1 ? settings.lease * timeoutFactor : .zero
         if current.isReady, let confirmed {
             // A leader probes itself. Its chosen index covers everything acknowledged while it certainly led.
             freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: chosen.upTo, appliedUpTo: table.appliedUpTo)

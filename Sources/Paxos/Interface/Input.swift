@@ -28,7 +28,7 @@ package enum Input: Hashable, Sendable {
     case pauseNoticed
     /// Reads wait for a proof that this replica still leads. Ask a quorum now.
     case confirmationWanted
-    /// A command of this length is about to be proposed. The leader asks its followers for patience.
+    /// A command of this length is about to be proposed. The leader asks its followers for a longer lease.
     case longCommandComes(byteCount: Int)
     /// Hand leadership over to the most current peer, if this replica leads.
     case handoverWanted

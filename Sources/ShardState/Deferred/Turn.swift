@@ -7,7 +7,7 @@ package enum Turn {
     case wrote(Mutation, slot: UInt64, isLast: Bool)
     /// A deferred command has finished.
     case finished(CommandID, Outcome)
-    /// The reads of this command are too long for the log. Whoever needs their outcome answers them from a copy of the present rows.
+    /// The reads of this command are too long for the log. A replica that needs their outcome answers them from a copy of the present rows.
     case read(LongRead)
 }
 

@@ -85,7 +85,7 @@ final class BulkWorkload: NodeWorkload {
             "steps: \(key) changes by \(blocks.size) elements at once, and has \(sizes)")
     }
 
-    /// Whoever has seen the last write of a pipeline finds the key that an earlier one has made.
+    /// A client that has seen the last write of a pipeline finds the key that an earlier one has made.
     private func checkOrder(_ program: Program, _ connection: ClientConnection) throws {
         guard let (key, mark) = marked, try connection.send(Request(["GET", mark])).value.text != nil else { return }
         let listed: Response = try connection.send(Request(keyless: ["KEYS", key]))
