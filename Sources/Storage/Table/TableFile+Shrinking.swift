@@ -51,8 +51,15 @@ extension TableFile {
     /// An incremental step searches the list of free pages for each page that it returns, which takes quadratic time in all. A commit
     /// under `FULL` drops the list as a whole.
     private borrowing func returnAllFreePages() throws(SQLiteError) {
-        defer { try? connection.execute("PRAGMA auto_vacuum = INCREMENTAL") }
-        try connection.execute("PRAGMA auto_vacuum = FULL")
+        let restore: String = "PRAGMA auto_vacuum = INCREMENTAL"
+        do throws(SQLiteError) {
+            try connection.execute("PRAGMA auto_vacuum = FULL")
+        } catch {
+            // The connection keeps the mode although the file has not taken it. Any other error ends the replica.
+            if StorageObstacle(error) != nil { try connection.execute(restore) }
+            throw error
+        }
+        try connection.execute(restore)
     }
 
     private borrowing func hasManyFreePages(isLowOnSpace: Bool) throws(SQLiteError) -> Bool {
