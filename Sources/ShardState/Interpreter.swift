@@ -60,7 +60,7 @@ struct Interpreter: Hashable, Sendable {
             absentKeys.receive(command, outcome)
             return outcome
         case .removeExpired(let keys):
-            return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, workMax: limit?.room))
+            return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
         case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ (transfers.incoming?.slotsBefore ?? 0), in: rows)
         // `StateMachine` has carried out the first three, and the owner of the table compares the hashes.
         case .openSession, .keepSession, .step, .compareTables, .compareRows: return .done
@@ -98,12 +98,13 @@ struct Interpreter: Hashable, Sendable {
     }
 
     /// A key may have been written again since the leader found it (docs/protocol.md, "Expiry").
-    private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, workMax: Int?) throws -> Int64 {
-        var (count, progress) = (Int64(0), WriteProgress(room: workMax ?? .max))
+    private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, limit: WorkLimit?) throws -> Int64 {
+        var (count, progress) = (Int64(0), WriteProgress(room: limit?.room ?? .max))
+        defer { limit?.room = progress.room }
         for key in keys {
             if let state = try rows.state(of: key) {
                 // Of a hash, only some fields may have expired. If some of them stay, its row is due again.
-                guard state.kind == .hash, try workMax == nil || rows.leaveFewDueFields(of: key, &progress, slot: slot) else { continue }
+                guard state.kind == .hash, try limit == nil || rows.leaveFewDueFields(of: key, &progress, slot: slot) else { continue }
                 try rows.removeDueFields(of: key, slot: slot)
             } else {
                 _ = try rows.remove(key)

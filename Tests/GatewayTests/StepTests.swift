@@ -10,7 +10,7 @@ import Testing
 @Suite struct StepTests {
     /// A shard that starts again from its records after every entry.
     private struct Shard {
-        let workMax: UInt16?
+        var workMax: UInt16?
         var machine = StateMachine()
         var rows = MemoryRows()
         var outcomes: [UInt64: Outcome] = [:]
@@ -64,6 +64,18 @@ import Testing
             "RESTORE \(any.dropLast())\(pick("1", "2")) 0 \(any) REPLACE", "RESTORE \(x) 0 \(pick("x1", "x2")) REPLACE",
             "MSET " + many { "k\($0) v" }, "DEL " + many { "k\($0)" } + " " + pick("", "", any),
             pick("FLUSHDB", "RENAME other k1", "INCR k1"),
+            "MSETNX " + many { "\(pick("n", "n", "m"))\($0 * 7) v" },
+            "MSETEX 9 " + (1...9).map { _ in "k\(number(20)) w " }.joined() + pick("XX", "NX", "PX 50"),
+            "\(pick("HGETDEL \(h)", "HGETEX \(h) PX 20", "HGETEX \(h) PXAT 1", "HGETEX \(h) PERSIST")) FIELDS \(fields.split(separator: " ").count) "
+                + fields,
+            "HSETEX \(h) \(pick("FNX", "FXX", "NX", "XX", "")) \(pick("PX 40", "KEEPTTL", "PXAT 1")) FIELDS 6 "
+                + (1...6).map { _ in "f\(number(60)) w " }.joined(),
+            "SORT \(pick(l, s, z, any)) \(pick("", "ALPHA", "BY no", "BY k* ALPHA", "BY w*", "GET # GET k*")) \(pick("", "DESC")) \(pick("", "", "LIMIT 3 20")) STORE \(l)",
+            "MSET " + many { "w\($0) \(pick("-0", "0", "-2.5", "-inf", "3", "1e3"))" },
+            "XREADGROUP GROUP g \(pick("c", "d")) \(pick("", "COUNT 9")) STREAMS "
+                + pick("x1 x2 > >", "x1 x2 > >", "\(x) 0", "\(x) 0", "x1 x2 0 >"),
+            "MULTI;" + (0..<30).map { "XADD \(x) 9000-\($0) f v;" }.joined() + "XGROUP CREATE \(x) g 0;EXEC",
+            "XCLAIM \(x) g d \(number(3)) " + many { "9000-\($0)" } + pick("", " FORCE", " FORCE JUSTID"),
             "MULTI;SADD \(s) " + many { "\($0)" } + ";SCARD \(s);COPY \(z) other REPLACE;LTRIM \(l) 20 -1;LLEN \(l);EXEC")
     }
 
@@ -105,6 +117,26 @@ import Testing
         #expect(!deferred.lock(row) && deferred.lock(row, for: .users))
     }
 
+    @Test func aStepRemovesABoundedNumberOfExpiredFields() throws {
+        let client = try TestClient()
+        var (shard, slot): (Shard, UInt64) = (Shard(workMax: nil), 1)
+        try shard.apply(.openSession(timeToLive: .max), slot: slot)
+        let fields = (0..<200).map { "f\($0)" }
+        let lines = "HSET h \(fields.map { $0 + " v" }.joined(separator: " "));HPEXPIRE h 1 FIELDS 200 \(fields.joined(separator: " "))"
+        for case .mutation(let mutation) in try commands(lines, client) {
+            slot += 1
+            try shard.apply(mutation, slot: slot)
+        }
+        shard.workMax = 200
+        for case .mutation(let copy) in try commands("COPY h other", client) { try shard.apply(copy, slot: 10) }
+        let key = Array("h".utf8)
+        for slot in 11..<UInt64(41) { try shard.apply(.removeExpired(keys: [key]), slot: slot) }
+        for slot in 41..<UInt64(1000) where try shard.rows.collection(of: key)?.count == 200 {
+            try shard.apply(.step(workMax: 200), slot: slot)
+        }
+        #expect(try 170..<200 ~= #require(try shard.rows.collection(of: key)).count)
+    }
+
     @Test(arguments: 1...12 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
@@ -116,7 +148,7 @@ import Testing
             "LRANGE \($0) 0 -1;SMEMBERS \($0);ZRANGE \($0) 0 -1 WITHSCORES;HGETALL \($0);XINFO STREAM \($0) FULL COUNT 0;PEXPIRETIME \($0);"
         }
         let queries = try commands(reads.joined(), client).compactMap { if case .query(let query) = $0 { query } else { nil } }
-        for _ in 0..<40 {
+        for _ in 0..<50 {
             for _ in 0..<6 {
                 let line = Self.randomCommand(&random)
                 for case .mutation(let mutation) in try commands(line, client) {

@@ -10,7 +10,6 @@ struct LargeKey {
         /// `expected` is the integer of the reply, or the number of its items.
         case send([String], expected: Int?)
         case dump, restore
-
     }
 
     struct Step {
@@ -40,11 +39,12 @@ struct LargeKey {
             Step(name: "DUMP", action: .dump), Step(name: "RESTORE", action: .restore), send("COPY one other REPLACE", 1),
         ]
         let firstHalf: [String] = (0..<half).map(element)
+        let firstQuarter: [String] = Array(firstHalf[..<quarter])
         let list: [Step] = [
             fill("RPUSH") { [["RPUSH", "a:one"] + $0.map(element)] }, send("LRANGE one 0 -1", count), send("LPOS one absent"),
             send("LINDEX one \(half)"), send("LSET one \(half) \(element(half))"),
             send("LINSERT one BEFORE \(element(half)) new", count + 1),
-            send("LREM one 0 new", 1), send("SORT one ALPHA LIMIT 0 10", min(count, 10)),
+            send("LREM one 0 new", 1), send("SORT one ALPHA LIMIT 0 10", min(count, 10)), send("SORT one ALPHA STORE other", count),
         ]
         let set: [Step] = [
             fill("SADD") { [["SADD", "a:one"] + $0.map(element)] }, send("SMEMBERS one", count), send("SRANDMEMBER one \(half)", half),
@@ -62,10 +62,17 @@ struct LargeKey {
             send("ZINTER 2 one other", count), send("ZUNIONSTORE other 2 one other", count), send("ZINTERSTORE other 2 one other", count),
             send("ZREMRANGEBYSCORE one 0 (\(half)", half), send("ZDIFFSTORE other 2 other one", half),
             send("ZRANGESTORE other one 0 -1", count - half), send("ZREMRANGEBYRANK one 1 \(quarter)", quarter),
-            send("ZPOPMIN other \(quarter)", 2 * quarter),
+            send("ZPOPMIN other \(quarter)", 2 * quarter), send("DEL one other", 2),
+            fill("GEOADD") {
+                [["GEOADD", "a:one"] + $0.flatMap { ["\(Double($0 % 1000) / 100)", "\(Double($0 / 1000) / 100)", element($0)] }]
+            },
+            send("GEOSEARCHSTORE other one FROMLONLAT 0 0 BYRADIUS 5000 km COUNT \(quarter) ANY", quarter),
         ]
         let hash: [Step] = [fill("HSET") { [["HSET", "a:one"] + $0.flatMap { [element($0), "value"] }] }, send("HGETALL one", 2 * count)]
         let hashOperations: [Step] = [
+            send("HGETEX one EX 9000 FIELDS \(quarter)", quarter, then: firstQuarter),
+            send("HGETDEL one FIELDS \(quarter)", quarter, then: firstQuarter),
+            send("HSETEX one FNX EX 9000 FIELDS \(quarter)", 1, then: firstQuarter.flatMap { [$0, "value"] }),
             send("HDEL one", half, then: firstHalf), send("HPEXPIRE other 1 FIELDS \(half)", half, then: firstHalf),
             Step(name: "HSET, which waits for these fields to expire", action: .send(["HSET", "a:other", "f", "v"], expected: 1)),
             send("DEL one other", 2),
@@ -74,13 +81,17 @@ struct LargeKey {
             fill("XADD") { $0.map { ["XADD", "a:one", "\($0 + 1)", "f", element($0)] } }, send("XRANGE one - +", count),
             send("XGROUP CREATE one g 0"), send("XREADGROUP GROUP g c COUNT \(half) STREAMS one >", 1), send("XPENDING one g", 4),
         ]
+        let firstIDs: [String] = (0..<quarter).map { "\($0 + 1)" }
         let streamOperations: [Step] = [
-            send("XACK one g", quarter, then: (0..<quarter).map { "\($0 + 1)" }), send("XGROUP DELCONSUMER one g c", half - quarter),
+            send("XREADGROUP GROUP g c STREAMS one 0", 1), send("XCLAIM one g c 0", quarter, then: firstIDs),
+            send("XACK one g", quarter, then: firstIDs), send("XGROUP DELCONSUMER one g c", half - quarter),
             send("XGROUP DESTROY other g", 1), send("XTRIM one MAXLEN 0", count),
         ]
         let strings: [Step] = [
             fill("MSET") { [["MSET"] + $0.flatMap { ["a" + element($0), "value"] }] }, send("KEYS aelement*", count),
             send("MGET", half, then: firstHalf.map { "a" + $0 }), send("DEL", half, then: firstHalf.map { "a" + $0 }),
+            send("MSETNX", 1, then: firstQuarter.flatMap { ["a" + $0, "value"] }),
+            send("MSETEX \(quarter)", 1, then: firstQuarter.flatMap { ["a" + $0, "value"] } + ["XX"]),
             send("COPY aelement:\(10_000_000 + count - 1) one DB 1", 1), send("FLUSHDB"),
         ]
         return [

@@ -117,6 +117,8 @@ package struct OperationCode: Sendable {
     package let takesSteps: Bool
     /// For a kind that no migration names: how the ledger's view `log_writes` reads its operands (`migrations/ledger/V0006_log_writes.sql`).
     package var viewSteps: StaticString = ""
+    /// Whether its strings are `PackedStrings`. The byte form is the same.
+    var packsStrings: Bool = false
 
     package func kind(ofCollections: UInt8) -> UInt8 { isCollection ? ofCollections : number }
 
@@ -129,8 +131,8 @@ package struct OperationCode: Sendable {
 
     /// The operands are sorted into three lists: keys, numbers, and other strings. The ledger's views can read that without knowing the
     /// operation, so new operations with one key take this form.
-    static func collection(_ number: UInt8, level: UInt16 = 2) -> OperationCode {
-        OperationCode(number: number, isCollection: true, level: level, hasTime: true, takesSteps: true)
+    static func collection(_ number: UInt8, level: UInt16 = 2, packsStrings: Bool = false) -> OperationCode {
+        OperationCode(number: number, isCollection: true, level: level, hasTime: true, takesSteps: true, packsStrings: packsStrings)
     }
 }
 

@@ -22,6 +22,8 @@ package struct OperandCoder {
         var keys: [Key] = []
         var numbers: [Int64] = []
         var strings: [Bytes] = []
+        /// Instead of `strings`, if the code has `packsStrings`.
+        var packed: PackedStrings?
         var uses: [KeyUse] = []
     }
 
@@ -87,6 +89,16 @@ package struct OperandCoder {
         }
     }
 
+    /// All strings of an operation whose code has `packsStrings`.
+    mutating func strings(_ all: inout PackedStrings) {
+        switch task {
+        case .collect: lists?.packed = all
+        case .distribute: all = present(lists?.packed) ?? all
+        case .measure: byteCount += all.byteCount
+        case .write, .read, .findFirstKey, .findKeys, .findKeyUses, .anchor: break
+        }
+    }
+
     /// In the layout of collections: a last string that may be left out.
     mutating func trailingString(_ bytes: inout Bytes?) {
         if task == .distribute { bytes = lists?.strings.next(&taken.strings) } else if var present = bytes { string(&present) }
@@ -104,6 +116,16 @@ package struct OperandCoder {
             number = present(wide.flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
         case .measure: byteCount += isCollection ? 8 : Number.bitWidth / 8
         case .findFirstKey, .findKeys, .findKeyUses, .anchor: break
+        }
+    }
+
+    /// In the layout of collections: all numbers that are left.
+    mutating func numbers(_ all: inout [Int64]) {
+        switch task {
+        case .collect: lists?.numbers += all
+        case .distribute: all = lists?.numbers.rest(&taken.numbers) ?? []
+        case .measure: byteCount += 8 * all.count
+        case .write, .read, .findFirstKey, .findKeys, .findKeyUses, .anchor: break
         }
     }
 
@@ -272,7 +294,7 @@ extension DataOperation {
     /// Its keys, and its other operands that are no numbers.
     package func collected() -> (keys: [Key], strings: [Bytes]) {
         let lists = lists
-        return (lists.keys, lists.strings)
+        return (lists.keys, lists.packed.map(Array.init) ?? lists.strings)
     }
 
     /// Writes what follows the code.
@@ -289,7 +311,7 @@ extension DataOperation {
         writer.writeVarint(UInt64(lists.keys.count))
         for key in lists.keys.dropFirst(withFirstKey ? 0 : 1) { writer.write(counted: key) }
         writer.write(list: lists.numbers) { $0.write($1) }
-        writer.write(list: lists.strings)
+        if let packed: PackedStrings = lists.packed { packed.write(to: &writer) } else { writer.write(list: lists.strings) }
     }
 
     /// An operation with this one's code and the operands that `reader` has. `firstKey` is nil if they include all keys.
@@ -301,7 +323,10 @@ extension DataOperation {
             var keys = firstKey.map { [$0] } ?? []
             while keys.count < keyCount { keys.append(try reader.readCounted()) }
             let numbers = try reader.readList { (reader) throws(CodingError) in try reader.read(Int64.self) }
-            coder.lists = OperandCoder.Lists(keys: keys, numbers: numbers, strings: try reader.readList())
+            coder.lists =
+                try code.packsStrings
+                ? OperandCoder.Lists(keys: keys, numbers: numbers, packed: PackedStrings(from: &reader))
+                : OperandCoder.Lists(keys: keys, numbers: numbers, strings: reader.readList())
         } else {
             coder.firstKey = firstKey
         }

@@ -33,7 +33,9 @@ struct Dump: ReadOperation {
     }
 
     /// Nil if it is too large for an answer.
-    private func flattened(_ collection: Collection, _ rows: some ReadableRows, _ context: OperationContext) throws -> FlatCollection? {
+    private func flattened(_ collection: Collection, _ rows: some ReadableRows, _ context: OperationContext) throws -> FlatCollection<
+        [Bytes]
+    >? {
         let read: any ReadOperation
         switch collection.kind {
         case .stream: return try rows.wholeStream(collection).map(FlatCollection.init)
@@ -60,7 +62,7 @@ package struct Restore: WriteOperation {
     var key: Key = []
     var timeToLive: TimeToLive = .unlimited
     var replaces: Bool = false
-    var collection: FlatCollection = FlatCollection()
+    var collection: FlatCollection<PackedStrings> = FlatCollection(strings: PackedStrings())
 
     package static let commands: [DataCommand] = .single(
         "restore", arity: -4, .slowWrite, keys: .one(.overwrite, .update), .generic, categories: [.keyspace, .dangerous], since: "2.6.0",
@@ -82,7 +84,7 @@ package struct Restore: WriteOperation {
         let (key, given, number) = (try request.key(1), try request.timeToLive(2, unit), try request.integer(2))
         guard number >= 0 else { throw RequestError("ERR Invalid TTL value, must be >= 0") }
         let timeToLive = number == 0 ? nil : given
-        let collection: FlatCollection
+        let collection: FlatCollection<[Bytes]>
         switch try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) {
         case .string(let value):
             try request.parser.checkValue(byteCount: value.count)
@@ -94,10 +96,10 @@ package struct Restore: WriteOperation {
         case .stream(let stream): collection = FlatCollection(stream)
         }
         for string in collection.strings { try request.parser.checkValue(byteCount: string.count) }
-        return Restore(key: key, timeToLive: timeToLive ?? .unlimited, replaces: replaces, collection: collection)
+        return Restore(key: key, timeToLive: timeToLive ?? .unlimited, replaces: replaces, collection: collection.packed)
     }
 
-    package var code: OperationCode { .collection(111) }
+    package var code: OperationCode { .collection(111, packsStrings: true) }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -105,7 +107,7 @@ package struct Restore: WriteOperation {
         coder.flag(&replaces)
         coder.choice(&collection.kind)
         coder.strings(&collection.strings)
-        coder.each(&collection.numbers, 0) { $0.number(&$1) }
+        coder.numbers(&collection.numbers)
     }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
@@ -123,7 +125,7 @@ package struct Restore: WriteOperation {
         guard let expiry = timeToLive.expiry(at: rows.time) else { return try apply(to: &rows, in: context) }
         if progress.phase == 0 {
             guard collection.strings.count + collection.numbers.count > progress.affordable(2 * Work.write),
-                try replaces || rows.state(of: key) == nil, collection.value?.isValid == true
+                try replaces || rows.state(of: key) == nil, collection.isValid
             else { return try apply(to: &rows, in: context) }
             progress.phase = 1
         }
@@ -141,7 +143,7 @@ package struct Restore: WriteOperation {
         case .list(let elements): _ = try ListPush(key: key, end: .right, elements: elements).apply(to: &rows, in: context)
         case .stream(let stream): try rows.storeStream(stream, at: key, slot: context.slot)
         case .hash(let fields):
-            _ = try HashSet(key: key, fieldsAndValues: collection.strings).apply(to: &rows, in: context)
+            _ = try HashSet(key: key, fieldsAndValues: Array(collection.strings)).apply(to: &rows, in: context)
             guard var hash = try OpenCollection(existing: key, .hash, in: rows) else { return }
             for field in fields {
                 guard let time = field.expiresAt, time > 0 else { continue }

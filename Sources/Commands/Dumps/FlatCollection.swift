@@ -7,13 +7,14 @@ import Rows
 ///     sorted set  numbers: the bits of each score. strings: members
 ///     set, list   strings: members or elements
 ///     stream      the properties of `WholeStream`, in their order. A list begins with its count, and an unknown number is -1.
-struct FlatCollection: Equatable {
+struct FlatCollection<Strings: RandomAccessCollection<Bytes> & Equatable & Sendable>: Equatable where Strings.Index == Int {
     var kind: Collection.Kind = .list
     var numbers: [Int64] = []
-    var strings: [Bytes] = []
+    var strings: Strings
 }
 
-extension FlatCollection {
+extension FlatCollection<[Bytes]> {
+    var packed: FlatCollection<PackedStrings> { .init(kind: kind, numbers: numbers, strings: PackedStrings(strings)) }
     var parts: [Outcome] { [.integers(numbers), .values(strings)] }
 
     init?(_ kind: Collection.Kind, parts: ArraySlice<Outcome>) {
@@ -29,7 +30,7 @@ extension FlatCollection {
     init(_ members: [RDBValue.Member]) { self.init(kind: .sortedSet, numbers: members.map(\.score.operand), strings: members.map(\.name)) }
 
     init(_ stream: WholeStream) {
-        self.init(kind: .stream)
+        self.init(kind: .stream, strings: [])
         append(stream.last)
         append(stream.removed)
         append(stream.addedCount, UInt64(stream.entries.count))
@@ -56,16 +57,31 @@ extension FlatCollection {
 
     private mutating func append(_ counts: UInt64?...) { numbers += counts.map { $0.map(Int64.init(clamping:)) ?? -1 } }
 
+}
+
+extension FlatCollection {
+    /// Whether it has a `value` that is valid. That is not built.
+    var isValid: Bool {
+        var reader: FlatStreamReader<Strings.SubSequence> = FlatStreamReader(numbers: numbers[...], strings: strings[...])
+        return kind == .stream ? (try? reader.skipValidStream()) == true : countsFit && !strings.isEmpty
+    }
+
+    private var countsFit: Bool {
+        switch kind {
+        case .set, .list, .stream: true
+        case .sortedSet: numbers.count == strings.count
+        case .hash: strings.count.isMultiple(of: 2) && (numbers.isEmpty || numbers.count == strings.count / 2)
+        }
+    }
+
     /// Nil if numbers or strings are missing. They may come from another node.
     var value: RDBValue? {
+        guard countsFit else { return nil }
         switch kind {
-        case .set: return .set(strings)
-        case .list: return .list(strings)
-        case .sortedSet:
-            guard numbers.count == strings.count else { return nil }
-            return .sortedSet(zip(strings, numbers).map { RDBValue.Member(name: $0, score: Score(operand: $1)) })
+        case .set: return .set(Array(strings))
+        case .list: return .list(Array(strings))
+        case .sortedSet: return .sortedSet(zip(strings, numbers).map { RDBValue.Member(name: $0, score: Score(operand: $1)) })
         case .hash:
-            guard strings.count.isMultiple(of: 2), numbers.isEmpty || numbers.count == strings.count / 2 else { return nil }
             return .hash(
                 (0..<strings.count / 2).map {
                     RDBValue.Field(name: strings[2 * $0], value: strings[2 * $0 + 1], expiresAt: numbers.isEmpty ? nil : numbers[$0])
@@ -78,17 +94,30 @@ extension FlatCollection {
 }
 
 /// Reads the parts of a stream in their order.
-struct FlatStreamReader {
+struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSequence == Strings {
     var numbers: ArraySlice<Int64>
-    var strings: ArraySlice<Bytes>
+    var strings: Strings
     /// If this is not nil, consumers come without their pending entries, and it gets the numbers of those.
     var skippedPending: [ArraySlice<Int64>]?
 
-    static let numbersOfDelivery: Int = 4
+    static var numbersOfDelivery: Int { 4 }
 
     mutating func stream() throws -> WholeStream {
         try WholeStream(
             last: id(), removed: id(), addedCount: count(), entries: list { try $0.entry() }, groups: groups())
+    }
+
+    /// Returns whether the stream is consistent.
+    mutating func skipValidStream() throws -> Bool {
+        var ends: WholeStream = try WholeStream(last: id(), removed: id(), addedCount: count(), entries: [], groups: [])
+        var previous: StreamID?
+        for _ in 0..<(try count()) {
+            let (next, fieldCount): (StreamID, UInt64) = try (id(), count())
+            guard previous.map({ $0 < next }) ?? true, next <= ends.last, fieldCount <= strings.count else { return false }
+            (previous, strings) = (next, strings.dropFirst(Int(fieldCount)))
+        }
+        ends.groups = try groups()
+        return ends.isConsistent
     }
 
     mutating func entry() throws -> WholeStream.Entry { try WholeStream.Entry(id: id(), fields: list { try $0.string() }) }
@@ -128,7 +157,7 @@ struct FlatStreamReader {
         return items
     }
 
-    private static func next<Item>(_ items: inout ArraySlice<Item>) throws -> Item {
+    private static func next<Items: Swift.Collection>(_ items: inout Items) throws -> Items.Element where Items.SubSequence == Items {
         guard let item = items.popFirst() else { throw CodingError.malformed("a stream") }
         return item
     }

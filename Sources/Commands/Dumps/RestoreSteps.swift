@@ -3,7 +3,9 @@ import Rows
 
 /// Stores a valid `FlatCollection` in steps. `progress.count` of its elements are in the draft.
 struct RestoreSteps {
-    let collection: FlatCollection
+    private typealias Reader = FlatStreamReader<Slice<PackedStrings>>
+
+    let collection: FlatCollection<PackedStrings>
     let key: Key
     let expiry: Expiry
 
@@ -57,7 +59,7 @@ struct RestoreSteps {
     /// `progress.numbers` say where the next entry begins in the numbers and in the strings. Phase 2 adds the pending entries.
     private func addEntries(to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
         let starts = progress.numbers.map { Int(clamping: $0) }
-        var reader = FlatStreamReader(
+        var reader = Reader(
             numbers: collection.numbers.dropFirst(starts.first ?? 0), strings: collection.strings.dropFirst(starts.last ?? 0))
         if progress.phase == 2 { return try addPending(reader, to: &stream, &progress, in: &rows) }
         if starts.isEmpty {
@@ -80,16 +82,16 @@ struct RestoreSteps {
 
     /// The reader stands before the groups. `progress.count` pending entries are done.
     private func addPending(
-        _ reader: FlatStreamReader, to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows
+        _ reader: Reader, to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows
     ) throws -> Bool {
         var (reader, doneCount) = (reader, progress.count)
         reader.skippedPending = []
         let consumers = try reader.groups().flatMap { group in group.consumers.map { (group: group.name, name: $0.name) } }
         for (consumer, numbers) in zip(consumers, reader.skippedPending ?? []) {
-            var left = FlatStreamReader(numbers: numbers.dropFirst(doneCount * FlatStreamReader.numbersOfDelivery), strings: [])
-            doneCount = max(0, doneCount - numbers.count / FlatStreamReader.numbersOfDelivery)
+            var left = Reader(numbers: numbers.dropFirst(doneCount * Reader.numbersOfDelivery), strings: reader.strings)
+            doneCount = max(0, doneCount - numbers.count / Reader.numbersOfDelivery)
             guard !left.numbers.isEmpty, var group = try OpenGroup(consumer.group, of: stream, in: rows) else { continue }
-            let count = min(left.numbers.count / FlatStreamReader.numbersOfDelivery, progress.affordable(OpenGroup.pendingWork))
+            let count = min(left.numbers.count / Reader.numbersOfDelivery, progress.affordable(OpenGroup.pendingWork))
             for _ in 0..<count {
                 let delivery = try left.delivery()
                 try group.addPending(

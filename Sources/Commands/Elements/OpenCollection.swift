@@ -6,6 +6,8 @@ struct OpenCollection {
     var header: Collection
     /// A lower bound for the entries of a sorted set. Without it, each removal would scan past all earlier removals of its command again.
     var lowestEntry: [UInt8] = []
+    /// TTLs of a hash's fields have changed. Until `finish`, its details are only a lower bound of the earliest one.
+    var hasOtherExpiry: Bool = false
     /// The key has no row yet.
     private let isNew: Bool
     private var isChanged = false
@@ -38,7 +40,7 @@ struct OpenCollection {
     init(draft progress: WriteProgress, _ kind: Collection.Kind, for key: Key, in rows: inout some Rows) {
         self.key = key
         header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollection())
-        (isNew, isChanged) = (true, true)
+        (isNew, isChanged, hasOtherExpiry) = (true, true, kind == .hash && !header.details.isEmpty)
     }
 
     /// Replaces the key's value and TTL.
@@ -71,6 +73,8 @@ struct OpenCollection {
         if header.count == 0, header.kind != .stream {
             if !isNew { _ = try rows.remove(key) }
         } else {
+            var header: Collection = header
+            if hasOtherExpiry { header.details = try rows.earliestExpiry(of: header) }
             try rows.put(key, header, expiry: expiry, slot: slot)
         }
     }

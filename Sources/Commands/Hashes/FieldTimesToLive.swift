@@ -180,9 +180,7 @@ struct HashSetWithTTL: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         var hash = try rows.openHash(key)
-        let holds =
-            try keyCondition.holds(for: [hash.header]) { $0.count > 0 }
-            && condition.holds(for: fieldsAndValues.inPairs) { try rows.member($0.0, of: hash.header) != nil }
+        let holds: Bool = try conditionsHold(for: hash.header, in: rows)
         for (field, value) in fieldsAndValues.inPairs where holds {
             let subkey = MemberSubkey.of(field)
             try hash.putField(value, at: subkey, insteadOf: rows.element(subkey, of: hash.header), in: &rows)
@@ -190,6 +188,11 @@ struct HashSetWithTTL: WriteOperation {
         }
         try hash.finish(in: &rows, slot: context.slot)
         return .integer(holds ? 1 : 0)
+    }
+
+    private func conditionsHold(for hash: Collection, in rows: some ReadableRows) throws -> Bool {
+        try keyCondition.holds(for: [hash]) { $0.count > 0 }
+            && condition.holds(for: fieldsAndValues.inPairs) { try rows.member($0.0, of: hash) != nil }
     }
 
     func events(for key: Key) -> [KeyEvent] { [.hash("hset")] + (timeToLive == .unlimited ? [] : [.hash("hexpire")]) }
@@ -258,5 +261,40 @@ extension HashPersist: SlicedWrite {
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         try proceedInSlices(&progress, on: &rows, in: context)
+    }
+}
+
+extension HashGetAndExpire: SlicedWrite {
+    var items: [Bytes] {
+        get { fields }
+        set { fields = newValue }
+    }
+    var itemWork: Int { OpenCollection.fieldExpiryWork }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
+            try progress.refusal(ofAnswering: slice.fields, of: key, rows, in: context)
+        }
+    }
+}
+
+extension HashSetWithTTL: SlicedWrite {
+    var items: [Bytes] {
+        get { fieldsAndValues }
+        set { fieldsAndValues = newValue }
+    }
+    var itemWork: Int { OpenCollection.fieldExpiryWork / 2 }
+    var groupCount: Int { 2 }
+
+    func joined(_ outcomes: [Outcome]) -> Outcome { outcomes[0] }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        let always: HashSetWithTTL = HashSetWithTTL(key: key, timeToLive: timeToLive, fieldsAndValues: fieldsAndValues)
+        return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
+            let hash: OpenCollection = try rows.openHash(key)
+            let holds: Bool = try slice.conditionsHold(for: hash.header, in: rows)
+            try hash.finish(in: &rows, slot: context.slot)
+            return holds ? nil : .integer(0)
+        }
     }
 }

@@ -28,6 +28,11 @@ extension ReadableRows {
         try element(FieldExpiry.subkey(of: field), of: hash)?.orderedNumber()
     }
 
+    /// The details that a hash has to have.
+    func earliestExpiry(of hash: Collection) throws -> [UInt64] {
+        try elements(in: FieldExpiry.all, of: hash, limit: 1).map { FieldExpiry.time(atOrder: $0.subkey) }
+    }
+
     package func hasFields(of hash: Collection, expiringAfter start: UInt64, through end: UInt64) throws -> Bool {
         let range = ElementRange(from: FieldExpiry.through(start).upper, to: FieldExpiry.through(end).upper)
         return try !hash.details.isEmpty && !elements(in: range, of: hash, limit: 1).isEmpty
@@ -90,8 +95,9 @@ extension OpenCollection {
         if let time {
             try put(Bytes(ordered: time), at: subkey, insteadOf: nil, in: &rows)
             try put([], at: FieldExpiry.order(time, field), insteadOf: nil, in: &rows)
+            header.details = [min(header.details.first ?? time, time)]
         }
-        header.details = try rows.elements(in: FieldExpiry.all, of: header, limit: 1).map { FieldExpiry.time(atOrder: $0.subkey) }
+        hasOtherExpiry = true
     }
 
     /// Removes the field if its TTL has run out already.

@@ -78,7 +78,10 @@ struct HashTake: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        let values = try rows.memberValues(fields, of: key, .hash)
+        var values: [Bytes?] = try rows.memberValues(fields, of: key, .hash)
+        // A field that is named again is gone by then. Release 0.2.0 returns its value each time.
+        var taken: Set<Bytes> = []
+        for index in values.indices where !context.isSecondLevel && !taken.insert(fields[index]).inserted { values[index] = nil }
         _ = try RemoveMembers(key: key, kind: .hash, members: fields).apply(to: &rows, in: context)
         return .values(values)
     }
@@ -190,5 +193,28 @@ extension HashSet: SlicedWrite {
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         try proceedInSlices(&progress, on: &rows, in: context)
+    }
+}
+
+extension HashTake: SlicedWrite {
+    var items: [Bytes] {
+        get { fields }
+        set { fields = newValue }
+    }
+    var itemWork: Int { 2 * Work.lookUp + Work.write }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
+            try progress.refusal(ofAnswering: slice.fields, of: key, rows, in: context)
+        }
+    }
+}
+
+extension WriteProgress {
+    /// Nil while the values of these fields, and of the earlier ones, fit into an answer.
+    mutating func refusal(ofAnswering fields: [Bytes], of key: Key, _ rows: some ReadableRows, in context: OperationContext) throws
+        -> Outcome?
+    {
+        answerFits(with: .values(try rows.memberValues(fields, of: key, .hash)), in: context) ? nil : .failed(.answersTooLarge)
     }
 }

@@ -89,39 +89,53 @@ struct Sort: ReadOperation {
     ) throws -> Result<BoundedAnswer, CommandFailure> {
         let collection = try rows.collection(of: key)
         var elements = try collection.map { try self.elements(of: $0, in: rows) } ?? []
-        let isOrderedSet = isUnsorted && ordersSets && collection?.kind == .set
-        if !isUnsorted || isOrderedSet {
-            let (pattern, isByText) = (isOrderedSet ? [] : weightPattern, isByText || isOrderedSet)
-            var weighted: [(element: Bytes, text: Bytes, number: Double)] = []
+        if let order: SortOrder = collection.flatMap({ order(of: $0.kind) }) {
+            var entries: [Bytes] = []
             for element in elements {
-                let weight = pattern.isEmpty ? element : try value(of: pattern, for: element, in: rows, context)
-                var number = 0.0
-                if !isByText, let weight {
-                    guard let parsed = Double(String(decoding: weight, as: UTF8.self)), !parsed.isNaN else {
-                        return .failure(.scoresNotNumbers)
-                    }
-                    number = parsed
-                }
-                weighted.append((element, weight ?? [], number))
+                guard let entry: Bytes = try entry(of: element, in: order, rows, context) else { return .failure(.scoresNotNumbers) }
+                entries.append(entry)
             }
-            // The bytes of the elements break ties, so that every replica gets the same order.
-            weighted.sort { one, other in
-                if isByText, one.text != other.text { return one.text.precedes(other.text) != isDescending }
-                if one.number != other.number { return (one.number < other.number) != isDescending }
-                return one.element != other.element && one.element.precedes(other.element) != isDescending
-            }
-            elements = weighted.map(\.element)
+            entries.sort(by: order.comesBefore)
+            elements = entries.map(order.element)
         }
-        let kept = elements.dropFirst(max(Int(clamping: offset), 0)).prefix(count < 0 ? .max : Int(clamping: count))
         var answer = BoundedAnswer()
-        for element in kept {
-            if resultPatterns.isEmpty { answer.append(element) }
-            for pattern in resultPatterns {
-                answer.append(optional: try value(of: pattern, for: element, in: rows, context))
-                if answer.isTooLong, isBounded { return .failure(.answersTooLarge) }
+        for element in elements[kept(of: elements.count)] {
+            let fits: Bool = try forEachResult(of: element, in: rows, context) { result in
+                answer.append(optional: result)
+                return resultPatterns.isEmpty || !isBounded || !answer.isTooLong
             }
+            guard fits else { return .failure(.answersTooLarge) }
         }
         return .success(answer)
+    }
+
+    /// Nil if the elements stay as they are.
+    func order(of kind: Collection.Kind) -> SortOrder? {
+        guard isUnsorted else {
+            return SortOrder(weights: isByText ? weightPattern.isEmpty ? .none : .texts : .numbers, isDescending: isDescending)
+        }
+        return ordersSets && kind == .set ? SortOrder(weights: .none, isDescending: isDescending) : nil
+    }
+
+    /// Nil if the element's weight has to be a number, and is none.
+    func entry(of element: Bytes, in order: SortOrder, _ rows: some ReadableRows, _ context: OperationContext) throws -> Bytes? {
+        guard order.weights != .none else { return element }
+        let weight: Bytes? = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
+        guard order.weights == .numbers else { return SortOrder.entry(element, text: weight ?? []) }
+        guard let number: Double = weight.map({ Double(String(decoding: $0, as: UTF8.self)) }) ?? 0, !number.isNaN else { return nil }
+        return SortOrder.entry(element, number: number)
+    }
+
+    /// The indexes that `LIMIT` leaves.
+    func kept(of elementCount: Int) -> Range<Int> {
+        (0..<elementCount).dropFirst(max(Int(clamping: offset), 0)).prefix(count < 0 ? .max : Int(clamping: count))
+    }
+
+    /// Returns false as soon as `body` does.
+    func forEachResult(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext, _ body: (Bytes?) throws -> Bool) throws
+        -> Bool
+    {
+        try resultPatterns.isEmpty ? body(element) : resultPatterns.allSatisfy { try body(value(of: $0, for: element, in: rows, context)) }
     }
 
     private func elements(of collection: Collection, in rows: some ReadableRows) throws -> [Bytes] {
@@ -176,6 +190,13 @@ struct SortInto: WriteOperation {
             try list.finish(in: &rows, expiry: .never, slot: context.slot)
             return .integer(Int64(result.values.count))
         }
+    }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        guard progress.phase > 0, let source: Collection = try rows.collection(of: sort.key) else {
+            return try applyIfShort(&progress, to: &rows, in: context)
+        }
+        return try SortSteps(sort, of: source, into: destination, in: context).proceed(&progress, on: &rows)
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("sortstore")] }

@@ -131,6 +131,25 @@ struct GroupClaim: WriteOperation {
     func events(for key: Key) -> [KeyEvent] { [] }
 }
 
+extension GroupClaim: SlicedWrite {
+    var items: [StreamID] {
+        get { ids }
+        set { ids = newValue }
+    }
+    var itemWork: Int { 2 * OpenGroup.pendingWork }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        try proceedInSlices(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
+            guard let stream: Collection = try OpenGroup(group, at: key, in: rows)?.stream.header else { return .failed(.noGroup) }
+            let fits: Bool = try slice.ids.allSatisfy { id in
+                try rows.entry(id, of: stream).map { progress.answerFits(with: .items([answer(for: $0)]), in: context) } ?? true
+            }
+            // It may claim only some of them. Only an attempt shows that.
+            return fits ? nil : try apply(to: &rows, in: context)
+        }
+    }
+}
+
 /// Claims the next idle entries. Returns the cursor (0-0 at the end), the entries, and the IDs of those that the stream no longer has.
 struct GroupClaimNext: WriteOperation {
     var key: Key = []

@@ -56,28 +56,69 @@ package struct GroupRead: WriteOperation {
         return .items(answer)
     }
 
-    /// New entries of one stream are delivered in steps. `outcomes` are those so far, and `count` is their size.
+    /// Phase n reads the nth stream. `outcomes` are the answers of the earlier streams and then this one's entries, and `count` is the size of
+    /// all entries. `numbers` are the number of those answers, and the ID of the last entry.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        guard keys.count == 1, !readsPending, var open = try OpenGroup(group, at: keys[0], in: rows),
-            progress.count > 0
-                || min(count ?? .max, Int64(clamping: open.stream.header.count)) > progress.affordable(OpenGroup.pendingWork),
-            let first = open.state.last.next
-        else { return try apply(to: &rows, in: context) }
-        let (bytesMax, wanted) = (min(Outcome.bytesMax, context.answerBytesMax) / 2, (count ?? .max) - Int64(progress.outcomes.count))
-        var (taken, byteCount) = (Int64(0), progress.count)
-        let isLast = try progress.scan(StreamSubkey.entries(first, .last), of: open.stream.header, in: rows, work: OpenGroup.pendingWork) {
-            // Earlier steps can't be undone if the answer turns out too large.
-            guard byteCount + $0.streamEntryByteCount < bytesMax else { return false }
-            (taken, byteCount) = (taken + 1, byteCount + $0.streamEntryByteCount)
-            return taken < wanted
+        guard progress.phase > 0 else {
+            let isShort: Bool = count.map { $0 <= progress.affordable(OpenGroup.pendingWork * keys.count) } ?? false
+            let isWhole: Bool = isShort || keys.count > 1 && readsPending
+            return try isWhole ? apply(to: &rows, in: context) : applyIfShort(&progress, to: &rows, in: context)
         }
-        if isLast, progress.count == 0 { return try apply(to: &rows, in: context) }
-        var slice = self
-        slice.count = taken
-        if taken > 0 { progress.outcomes += try slice.deliverNew(&open, &rows, in: context) }
-        try open.stream.finish(in: &rows, slot: context.slot)
-        (progress.count, progress.cursor) = (byteCount, nil)
-        return isLast ? .items([.entries(progress.outcomes, ofStreamAt: 0)]) : nil
+        if progress.numbers.isEmpty {
+            for key in keys where try OpenGroup(group, at: key, in: rows) == nil { return .failed(.noGroup) }
+            progress.numbers = [0, ids[0].milliseconds, ids[0].sequence]
+        }
+        let (index, start): (Int, Int) = (progress.phase - 1, Int(clamping: progress.numbers[0]))
+        guard var open: OpenGroup = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
+        let after: StreamID = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
+        let wanted: Int64 = (count ?? .max) - Int64(progress.outcomes.count - start)
+        let page: Page = try page(after: after, atMost: wanted, of: open.stream.header, &progress, rows, in: context)
+        // Even the first entry is very long.
+        if page.isAnswerFull, progress.count == 0 { return try apply(to: &rows, in: context) }
+        if page.count > 0 || !page.isAnswerFull {
+            var slice: GroupRead = self
+            slice.count = max(page.count, 1)
+            progress.outcomes +=
+                try readsPending ? slice.deliverPending(after: after, &open, &rows) : slice.deliverNew(&open, &rows, in: context)
+            try open.stream.finish(in: &rows, slot: context.slot)
+        }
+        progress.numbers[1...] = [page.last.milliseconds, page.last.sequence]
+        guard page.isLast else { return nil }
+        if readsPending || progress.outcomes.count > start {
+            progress.outcomes[start...] = [.entries(Array(progress.outcomes[start...]), ofStreamAt: index)]
+        }
+        (progress.phase, progress.numbers[0]) = (progress.phase + 1, UInt64(progress.outcomes.count))
+        return index + 1 == keys.count ? .items(progress.outcomes) : nil
+    }
+
+    /// The entries that one step delivers.
+    private struct Page {
+        var count: Int64 = 0
+        var last: StreamID
+        var isLast: Bool = true
+        var isAnswerFull: Bool = false
+    }
+
+    private func page(
+        after id: StreamID, atMost wanted: Int64, of stream: Collection, _ progress: inout WriteProgress, _ rows: some ReadableRows,
+        in context: OperationContext
+    ) throws -> Page {
+        var (page, byteCount): (Page, Int) = (Page(last: id), progress.count)
+        guard let first: StreamID = id.next else { return page }
+        let range: ElementRange = readsPending ? StreamSubkey.pending(of: group, consumer, from: first) : StreamSubkey.entries(first, .last)
+        let (isPending, bytesMax): (Bool, Int) = (readsPending, min(Outcome.bytesMax, context.answerBytesMax))
+        let isLast: Bool = try progress.scan(range, of: stream, in: rows, work: OpenGroup.pendingWork) { element in
+            let size: Int =
+                try isPending
+                ? pendingAnswer(element.streamID, rows.entry(element.streamID, of: stream)).byteCount : element.streamEntryByteCount
+            // Earlier steps can't be undone if the answer turns out too large.
+            page.isAnswerFull = byteCount + size >= (isPending ? bytesMax - 128 : bytesMax / 2 - 64 * keys.count)
+            guard !page.isAnswerFull else { return false }
+            (page.count, page.last, byteCount) = (page.count + 1, element.streamID, byteCount + size)
+            return page.count < wanted
+        }
+        (page.isLast, progress.count, progress.cursor) = (isLast, byteCount, nil)
+        return page
     }
 
     private func deliverNew(_ open: inout OpenGroup, _ rows: inout some Rows, in context: OperationContext) throws -> [Outcome] {
@@ -117,12 +158,16 @@ package struct GroupRead: WriteOperation {
     }
 
     /// An entry that has been removed from the stream comes without fields.
+    private func pendingAnswer(_ id: StreamID, _ entry: Element?) -> Outcome {
+        entry?.streamEntry ?? .items([.value(id.text), .nullArray])
+    }
+
     private func deliverPending(after id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows) throws -> [Outcome] {
-        var pending: [(id: StreamID, entry: Outcome?)] = []
+        var pending: [(id: StreamID, entry: Element?)] = []
         if let first = id.next, count != 0 {
             let (stream, range) = (open.stream.header, StreamSubkey.pending(of: group, consumer, from: first))
             let ids = try rows.allElements(in: range, of: stream, limit: Int(clamping: count ?? .max)).map(\.streamID)
-            pending = try ids.map { ($0, try rows.entry($0, of: stream)?.streamEntry) }
+            pending = try ids.map { ($0, try rows.entry($0, of: stream)) }
         }
         if countsRedelivery {
             let now = rows.time
@@ -136,7 +181,7 @@ package struct GroupRead: WriteOperation {
                 try open.stream.put(delivery.bytes, at: subkey, insteadOf: old, in: &rows)
             }
         }
-        return pending.map { $0.entry ?? .items([.value($0.id.text), .nullArray]) }
+        return pending.map(pendingAnswer)
     }
 
     package func events(for key: Key) -> [KeyEvent] { [] }

@@ -35,7 +35,7 @@ struct SetStringsWithTTL: WriteOperation {
         "Sets the values and the TTL of one or more keys of one shard, all or nothing."
     ) { .write(try SetStringsWithTTL($0), .oneOrZero) }
 
-    var code: OperationCode { .kind(33, level: 3, hasTime: true, viewSteps: "1@t#-P") }
+    var code: OperationCode { .kind(33, level: 3, hasTime: true, takesSteps: true, viewSteps: "1@t#-P") }
     var name: String { "set many" }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -45,15 +45,34 @@ struct SetStringsWithTTL: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        let holds = try condition.holds(for: pairs) { try rows.state(of: $0.key) != nil }
+        let holds: Bool = try conditionHolds(in: rows)
         for pair in pairs where holds { _ = try set(pair).apply(to: &rows, in: context) }
         return .set(isApplied: holds, previous: nil)
+    }
+
+    private func conditionHolds(in rows: some ReadableRows) throws -> Bool {
+        try condition.holds(for: pairs) { try rows.state(of: $0.key) != nil }
     }
 
     func events(for key: Key) -> [KeyEvent] { set(SetStrings.Pair(key: key)).events(for: key) }
     func text(_ quoted: Quoting) -> String { "MSETEX " + quoted(pairs.map(\.key)) }
 
     private func set(_ pair: SetStrings.Pair) -> SetString { SetString(key: pair.key, value: pair.value, timeToLive: timeToLive) }
+}
+
+extension SetStringsWithTTL: SlicedWrite {
+    var items: [SetStrings.Pair] {
+        get { pairs }
+        set { pairs = newValue }
+    }
+    var itemWork: Int { Work.lookUp + Work.write }
+
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        let always: SetStringsWithTTL = SetStringsWithTTL(pairs: pairs, timeToLive: timeToLive)
+        return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
+            try slice.conditionHolds(in: rows) ? nil : .set(isApplied: false, previous: nil)
+        }
+    }
 }
 
 extension SetStringsWithTTL {

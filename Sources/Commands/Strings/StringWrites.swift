@@ -39,15 +39,19 @@ package struct SetStrings: WriteOperation {
         return try (0..<request.count / 2).map { Pair(key: try request.key(2 * $0 + 1), value: try request.value(2 * $0 + 2)) }
     }
 
-    package var code: OperationCode { onlyIfAbsent ? .kind(13) : .kind(2, level: 1, takesSteps: true) }
+    package var code: OperationCode { onlyIfAbsent ? .kind(13, takesSteps: true) : .kind(2, level: 1, takesSteps: true) }
     package var variants: [SetStrings] { [SetStrings(), SetStrings(onlyIfAbsent: true)] }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.each(&pairs, Pair()) { $1.operands(&$0) } }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        if onlyIfAbsent, try pairs.contains(where: { try rows.state(of: $0.key) != nil }) { return .set(isApplied: false, previous: nil) }
+        if let refusal: Outcome = try refusal(by: rows) { return refusal }
         for pair in pairs { try rows.put(pair.key, pair.value, slot: context.slot) }
         return onlyIfAbsent ? .set(isApplied: true, previous: nil) : .done
+    }
+
+    private func refusal(by rows: some ReadableRows) throws -> Outcome? {
+        try onlyIfAbsent && pairs.contains { try rows.state(of: $0.key) != nil } ? .set(isApplied: false, previous: nil) : nil
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
@@ -202,6 +206,10 @@ extension SetStrings: SlicedWrite {
     var itemWork: Int { Work.lookUp + Work.write }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try onlyIfAbsent ? apply(to: &rows, in: context) : proceedInSlices(&progress, on: &rows, in: context)
+        guard onlyIfAbsent else { return try proceedInSlices(&progress, on: &rows, in: context) }
+        let outcome: Outcome? = try proceedInSlices(&progress, on: &rows, in: context, of: SetStrings(pairs: pairs)) { slice, _, rows in
+            try slice.refusal(by: rows)
+        }
+        return outcome == .done ? .set(isApplied: true, previous: nil) : outcome
     }
 }

@@ -36,6 +36,7 @@ enum BulkKind: CaseIterable {
                 BulkStep(["RPUSH", one] + blocks[0..<4], [count(4)]), copy, BulkStep(["LTRIM", one, count(1), "-1"], ["OK"]),
                 BulkStep(["LPOP", one, count(1)], blocks[1..<2]), BulkStep(["LPUSH", one] + blocks[0..<1].map { _ in "x" }, [count(3)]),
                 BulkStep(["LREM", one, "0", "x"], [count(1)]), BulkStep(["LSET", one, count(1), "\(blocks.size * 3 + 1)"], ["OK"]),
+                BulkStep(["SORT", other, "DESC", "STORE", other], [count(4)]), BulkStep(["LINDEX", other, "0"], [count(4)]),
                 BulkStep(["LRANGE", other, "0", "-1"], blocks[0..<4]), BulkStep(listing, blocks[2..<4]),
             ]
         case .set:
@@ -55,6 +56,8 @@ enum BulkKind: CaseIterable {
         case .hash:
             return [
                 BulkStep(["HSET", one] + blocks.pairs(0..<4), [count(4)]), copy, BulkStep(["HDEL", one] + blocks[0..<1], [count(1)]),
+                BulkStep(["HGETDEL", one, "FIELDS", count(2)] + blocks[0..<2], blocks[1..<2]),
+                BulkStep(["HSETEX", one, "FNX", "FIELDS", count(1)] + blocks.pairs(1..<2), ["1"]),
                 BulkStep(["HPEXPIRE", other, "30", "FIELDS", count(2)] + blocks[0..<2], blocks[0..<2].map { _ in "1" }),
                 BulkStep(listing, blocks[1..<4]),
             ]
@@ -64,13 +67,16 @@ enum BulkKind: CaseIterable {
             return [
                 BulkStep(together: blocks[0..<4].map { ["XADD", one, $0, "f", "v"] }, [count(4) + "-0"]),
                 BulkStep(["XTRIM", one, "MAXLEN", count(3)], [count(1)]), BulkStep(["XGROUP", "CREATE", one, "g", "0"], ["OK"]),
-                BulkStep(read, [one] + entries(1..<3)), copy, BulkStep(["XACK", one, "g"] + blocks[1..<2], [count(1)]),
+                BulkStep(read, [one] + entries(1..<3)), BulkStep(["XCLAIM", one, "g", "c", "0"] + blocks[0..<4], entries(1..<3)),
+                BulkStep(["XREADGROUP", "GROUP", "g", "c", "STREAMS", one, "0"], [one] + entries(1..<3)), copy,
+                BulkStep(["XACK", one, "g"] + blocks[1..<2], [count(1)]),
                 BulkStep(["XGROUP", "DELCONSUMER", one, "g", "c"], [count(1)]), BulkStep(["XGROUP", "DESTROY", other, "g"], ["1"]),
                 BulkStep(["XDEL", one] + blocks[3..<4], [count(1)]), BulkStep(listing, entries(1..<3)),
             ]
         case .strings:
             return [
                 BulkStep(["MSET"] + blocks[0..<3].flatMap { [one + ":" + $0, $0] }, ["OK"]),
+                BulkStep(["MSETNX"] + blocks[2..<4].reversed().flatMap { [one + ":" + $0, "other"] }, ["0"]),
                 BulkStep(["DEL"] + blocks[0..<2].map { one + ":" + $0 }, [count(2)]), BulkStep(listing, blocks[2..<3]),
             ]
         }
