@@ -30,10 +30,14 @@ package struct Glob: Hashable, Sendable {
     }
 
     /// The bytes that every match begins with.
-    package var literalPrefix: [UInt8] {
-        var prefix: [UInt8] = []
-        while prefix.count < tokens.count, case .byte(let byte) = tokens[prefix.count] { prefix.append(byte) }
-        return prefix
+    package var literalPrefix: [UInt8] { Self.literalStart(of: tokens) }
+    /// The bytes that every match ends with, the last one first.
+    package var reversedLiteralSuffix: [UInt8] { Self.literalStart(of: tokens.reversed()) }
+
+    private static func literalStart(of tokens: [Token]) -> [UInt8] {
+        var start: [UInt8] = []
+        while start.count < tokens.count, case .byte(let byte) = tokens[start.count] { start.append(byte) }
+        return start
     }
 
     package func matches(_ key: [UInt8]) -> Bool {

@@ -47,6 +47,10 @@ package struct SortedMap: Sendable {
     /// What the last key of each block begins with.
     private var ends: [UInt64] = []
     package private(set) var count = 0
+    /// How many of the entries have gone.
+    package private(set) var goneCount: Int = 0
+    /// Of all keys and values.
+    package private(set) var byteCount: Int = 0
 
     private static var blockMax: Int { 128 }
 
@@ -61,15 +65,16 @@ package struct SortedMap: Sendable {
     /// Returns the earlier value, if there was one.
     @discardableResult
     package mutating func update(_ value: Value, for key: [UInt8]) -> Value? {
+        add(1, of: (key, value))
         guard !blocks.isEmpty else {
             blocks = [Block(CollectionOfOne((key: key, value: value)))]
             ends = [key.leadingNumber]
-            count = 1
             return nil
         }
         var position = position(notBelow: key)
         if let entry = entry(at: position), entry.key == key {
             blocks[position.block].set(value, at: position.offset)
+            add(-1, of: entry)
             return entry.value
         }
         // A key between two blocks, or after the last one, goes to the end of the earlier block.
@@ -77,7 +82,6 @@ package struct SortedMap: Sendable {
             position = Position(block: position.block - 1, offset: blocks[position.block - 1].entries.count)
         }
         blocks[position.block].insert((key, value), at: position.offset)
-        count += 1
         noteEnd(of: position.block)
         if blocks[position.block].entries.count > Self.blockMax { split(position.block, at: position.offset) }
         return nil
@@ -94,8 +98,14 @@ package struct SortedMap: Sendable {
         } else {
             noteEnd(of: position.block)
         }
-        count -= 1
+        add(-1, of: entry)
         return entry.value
+    }
+
+    private mutating func add(_ sign: Int, of entry: Entry) {
+        count += sign
+        byteCount += sign * (entry.key.count + (entry.value?.count ?? 0))
+        if entry.value == nil { goneCount += sign }
     }
 
     /// Keys often come in their order. Then the full block stays full, and the next one begins with the new key.
@@ -188,7 +198,18 @@ package struct SortedMap: Sendable {
     }
 
     /// In order.
-    package var entries: some Sequence<Entry> { blocks.lazy.map(\.entries).joined() }
+    package var entries: Entries { Entries(map: self) }
+
+    package struct Entries: Sequence, IteratorProtocol {
+        fileprivate let map: SortedMap
+        fileprivate var position: Position = Position(block: 0, offset: 0)
+
+        package mutating func next() -> Entry? {
+            guard let entry: Entry = map.entry(at: position) else { return nil }
+            position = map.after(position)
+            return entry
+        }
+    }
 }
 
 extension SortedMap: Equatable {

@@ -49,6 +49,14 @@ import Testing
         #expect(recorder.seen.failures.isEmpty)
     }
 
+    @Test func oneWriteKeepsAnIdleTableOpenOnlyBriefly() throws {
+        replica.table.apply([set(4, "key4", "value4")])
+        replicas.executor.runDelayed()
+        #expect(isTableOpen)
+        replicas.executor.runDelayed()
+        #expect(!isTableOpen && recorder.seen.durableUpTo.last == Slot(4))
+    }
+
     @Test func anElectionWritesNothingIntoTheTable() throws {
         replica.table.apply([SlottedEntry(slot: Slot(4), entry: Entry(ballot: ballot(1), stamp: .zero, content: .noOperation))])
         for _ in 0..<4 { replicas.executor.runDelayed() }

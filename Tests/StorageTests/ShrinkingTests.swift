@@ -53,6 +53,18 @@ import Testing
         #expect(try shell(replicas.tablePath(), "PRAGMA integrity_check") == "ok")
     }
 
+    /// The last process ended while it returned all pages at once.
+    @Test func aFileGetsItsUsualModeBack() throws {
+        let replicas = makeReplicas(freePagesKept: 1024)
+        try replicas.open().close()
+        try run("/usr/bin/env", ["sqlite3", replicas.tablePath(), "PRAGMA auto_vacuum = FULL"])
+        #expect(try shell(replicas.tablePath(), "PRAGMA auto_vacuum") == "1")
+        let replica = try replicas.open()
+        replicas.executor.runDelayed()
+        replica.close()
+        #expect(try shell(replicas.tablePath(), "PRAGMA auto_vacuum") == "2")
+    }
+
     /// Without free pages, the next rows would extend the file again.
     @Test func aFewFreePagesStay() throws {
         let replicas = makeReplicas(freePagesKept: 1024)

@@ -21,6 +21,8 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     /// Whether calls that wait for a lock should give up.
     var isClosing: Bool { closing.load(ordering: .relaxed) }
 
+    var isOpen: Bool { file.withLock { $0 != nil } }
+
     func beginClosing() { closing.store(true, ordering: .relaxed) }
 
     /// With `openAgain`, only until the next `perform`.

@@ -8,6 +8,7 @@ import ShardState
 /// What a batch writes into a table's file: rows, sessions and the applied slot, atomically.
 struct TableBatch: Sendable {
     let rows: RowChanges
+    let obsolete: ObsoleteChanges
     let sessions: SessionChanges
     let absentKeys: [(checksum: UInt64, version: UInt64?)]
     let deferred: [DeferredCommands.Record]
@@ -415,8 +416,9 @@ struct AppliedTable: ~Copyable {
         writtenLibraries = machine.libraries
         let transfers = machine.transfers == writtenTransfers ? nil : machine.transfers.all
         writtenTransfers = machine.transfers
+        let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
         return TableBatch(
-            rows: rows.takeBatch(), sessions: machine.takeSessionChanges(), absentKeys: absentKeys,
+            rows: changes, obsolete: obsolete, sessions: machine.takeSessionChanges(), absentKeys: absentKeys,
             deferred: machine.deferred.takeChanges(since: &writtenDeferred), libraries: libraries,
             transfers: transfers, state: state)
     }

@@ -21,7 +21,9 @@ struct OpenTable: ~Copyable {
         while !rest.isEmpty {
             rest = rest.dropFirst(try applied.apply(rest, to: &outcomes, &hashes))
             guard applied.isFull else { continue }
-            if let obstacle = try file.write(applied.takeBatch()) { throw StorageError(obstacle, path: file.path) }
+            let batch: TableBatch = applied.takeBatch()
+            batch.obsolete.free()
+            if let obstacle = try file.write(batch) { throw StorageError(obstacle, path: file.path) }
             applied.batchIsWritten()
             _ = try file.checkpoint()
         }

@@ -62,8 +62,7 @@ struct OverlaidRows: Rows {
     func fitCaches(byteCount: Int) throws(SQLiteError) {
         cache.fit(bytesMax: byteCount)
         fitElementCache()
-        // Each batch empties the reader's cache, so more would seldom be filled.
-        try stored.fitCache(byteCount: byteCount / 4)
+        try stored.fitCache(byteCount: byteCount)
     }
 
     /// Elements that were read get what the written batches leave of the share for elements.
@@ -114,10 +113,13 @@ struct OverlaidRows: Rows {
     }
 
     /// Returns what has changed since the last batch. By now that one has been written, or it is dropped with the table.
-    mutating func takeBatch() -> RowChanges {
+    mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
         let batch = memory.changes
         memory.changes = RowChanges(after: memory.largestID)
-        forgetRemovedElements()
+        let isCacheKept: Bool = memory.batches.first?.removedElementCount ?? 0 <= RowChanges.manyElements
+        if isCacheKept { forgetRemovedElements() }
+        let obsolete: ObsoleteChanges = ObsoleteChanges(memory.batches)
+        if !isCacheKept { memory.batches = [] }
         if !memory.batches.isEmpty { memory.batches[0].forgetRows() }
         memory.batches.insert(batch, at: 0)
         var byteCount = 0
@@ -130,7 +132,7 @@ struct OverlaidRows: Rows {
         fitElementCache()
         memory.hidesFile = batch.clearsAllRows
         memory.ends.keep { collection in memory.batches.contains { $0.elements[collection] != nil } }
-        return batch
+        return (batch, obsolete)
     }
 
     /// What the written batch has removed is not in the file any more. So it needs no mention, once older batches don't have it either.

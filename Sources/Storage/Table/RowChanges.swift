@@ -1,4 +1,5 @@
 import Rows
+import Synchronization
 
 /// A row that is held in memory.
 struct HeldRow: Sendable {
@@ -37,6 +38,10 @@ struct RowChanges: Sendable {
     private(set) var elements: [UInt64: SortedMap] = [:]
     /// Collections from before these changes that are gone.
     private(set) var removedCollections: [Collection] = []
+    /// The changes of large collections that are gone. They are freed with the batch (`ObsoleteChanges`).
+    private var dropped: [SortedMap] = []
+    /// Freeing or going through more elements than this holds up the table's thread.
+    static let manyElements: Int = 4096
     /// The largest id of a row before these changes. A collection with a higher number was made since.
     let largestIDBefore: UInt64
     /// All rows from before these changes are gone.
@@ -64,7 +69,7 @@ struct RowChanges: Sendable {
     }
 
     /// The file has the rows now. The elements stay.
-    mutating func forgetRows() { (byKey, made, rowBytes) = (KeyMap(), [], 0) }
+    mutating func forgetRows() { (byKey, made, dropped, rowBytes) = (KeyMap(), [], [], 0) }
 
     /// An element without a value is gone.
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
@@ -72,11 +77,12 @@ struct RowChanges: Sendable {
         elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryBytes : 0)
     }
 
+    var removedElementCount: Int { elements.values.reduce(0) { $0 + $1.goneCount } }
+
     /// The places of the elements that are gone, by collection.
     var removedElements: [UInt64: [Bytes]] {
         elements.compactMapValues { changes in
-            let places = changes.entries.compactMap { $0.value == nil ? $0.key : nil }
-            return places.isEmpty ? nil : places
+            changes.goneCount == 0 ? nil : changes.entries.compactMap { $0.value == nil ? $0.key : nil }
         }
     }
 
@@ -91,8 +97,14 @@ struct RowChanges: Sendable {
     }
 
     mutating func removeElements(of collection: Collection) {
-        let dropped = elements.removeValue(forKey: collection.id) ?? SortedMap()
-        for (place, value) in dropped.entries { elementBytes -= place.count + (value?.count ?? 0) + Self.entryBytes }
+        if let changes: SortedMap = elements.removeValue(forKey: collection.id) {
+            let byteCount: Int = changes.byteCount + changes.count * Self.entryBytes
+            elementBytes -= byteCount
+            if changes.count > Self.manyElements {
+                dropped.append(changes)
+                rowBytes += byteCount
+            }
+        }
         if collection.id <= largestIDBefore { removedCollections.append(collection) }
     }
 
@@ -125,4 +137,13 @@ struct RowChanges: Sendable {
         order.sort { $0.id < $1.id }
         return order.lazy.compactMap { id, place in changes[place].row.map { (keys[place], $0, changes[place].writtenID != id) } }
     }
+}
+
+/// Changes that a table does not need any more. Freeing them takes about as long as applying them did, so the writer's thread does it.
+final class ObsoleteChanges: Sendable {
+    private let changes: Mutex<[RowChanges]>
+
+    init(_ changes: [RowChanges]) { self.changes = Mutex(changes) }
+
+    func free() { changes.withLock { $0 = [] } }
 }

@@ -7,7 +7,7 @@ import Synchronization
 /// Looks keys up side by side while they wait for the table's thread, so that the operating system has their pages by then. One thread would
 /// wait for the disk once for each key. It drops what it finds, so it can't change an answer.
 ///
-/// It costs a second look-up of each key. So it works only while look-ups have lately needed the disk.
+/// It costs a second look-up of each key. So it fetches only a few keys for each page that has lately come from the disk.
 final class RowPrefetch: Sendable {
     private final class Helper: Sendable {
         let queue: SerialQueue
@@ -25,7 +25,10 @@ final class RowPrefetch: Sendable {
 
     private static let helperCount: Int = 8
     private static let keysOfHelper: Int = 4
-    private static let keysAfterMiss: Int = 64
+    /// A wait for the disk takes about as long as so many look-ups in memory.
+    private static let keysForMiss: Int = 4
+    private static let creditMax: Int = 64
+    private static let blocksOfPage: Int = DatabaseKind.pageBytes / 512
     /// Beyond this many waiting pieces, the table's thread has overtaken the helpers.
     private static let waitingMax: Int = 256
     private static let pageCacheBytes: Int = 1 << 20
@@ -48,7 +51,10 @@ final class RowPrefetch: Sendable {
     /// Runs look-ups, and notices whether they read from the disk.
     func watching<Result>(_ body: () -> Result) -> Result {
         let before = Self.blocksRead
-        defer { if Self.blocksRead > before { credit.store(Self.keysAfterMiss, ordering: .relaxed) } }
+        defer {
+            let earned: Int = (Self.blocksRead - before) / Self.blocksOfPage * Self.keysForMiss
+            if earned > 0 { credit.store(min(credit.load(ordering: .relaxed) + earned, Self.creditMax), ordering: .relaxed) }
+        }
         return body()
     }
 

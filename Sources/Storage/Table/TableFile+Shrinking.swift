@@ -7,6 +7,9 @@ extension TableFile {
     /// A file with no more pages in use returns all free ones in one step.
     private static let movedAtOnceMax: Int64 = 16_384
 
+    private static let fullMode: Int64 = 1
+    private static let usualMode: String = "PRAGMA auto_vacuum = INCREMENTAL"
+
     enum ShrinkingStep { case notNeeded, hasMore, last }
 
     /// `isLowOnSpace` means that the disk is full, so that every page counts. Otherwise some free pages are kept for new rows.
@@ -14,6 +17,8 @@ extension TableFile {
         guard waiting.isEmpty else { return .notNeeded }
         do throws(SQLiteError) {
             if try removeSomeElements() { return .hasMore }
+            // A process may have ended in the middle of `returnAllFreePages`.
+            if try connection.integer("PRAGMA auto_vacuum") == Self.fullMode { try connection.execute(Self.usualMode) }
             guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
             // A copy that is under way would have to follow each page that moves.
             if backup != nil { return .hasMore }
@@ -51,15 +56,15 @@ extension TableFile {
     /// An incremental step searches the list of free pages for each page that it returns, which takes quadratic time in all. A commit
     /// under `FULL` drops the list as a whole.
     private borrowing func returnAllFreePages() throws(SQLiteError) {
-        let restore: String = "PRAGMA auto_vacuum = INCREMENTAL"
+
         do throws(SQLiteError) {
             try connection.execute("PRAGMA auto_vacuum = FULL")
         } catch {
             // The connection keeps the mode although the file has not taken it. Any other error ends the replica.
-            if StorageObstacle(error) != nil { try connection.execute(restore) }
+            if StorageObstacle(error) != nil { try connection.execute(Self.usualMode) }
             throw error
         }
-        try connection.execute(restore)
+        try connection.execute(Self.usualMode)
     }
 
     private borrowing func hasManyFreePages(isLowOnSpace: Bool) throws(SQLiteError) -> Bool {

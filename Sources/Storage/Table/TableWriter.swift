@@ -21,6 +21,8 @@ final class TableWriter: Sendable {
     private let isCheckpointPlanned = Atomic(false)
     private let isShrinkingPlanned = Atomic(false)
     private let hadLargeBatch = Atomic(false)
+    /// How many batches have come since the file was closed after a long idle time. Nil if it was not.
+    private let batchesSinceIdle: Mutex<Int?> = Mutex(nil)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
     /// The time between two steps of shrinking, in which batches can come.
@@ -28,6 +30,9 @@ final class TableWriter: Sendable {
     /// A table with a longer write-ahead log was in use when the last process ended.
     private static let idleLogBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
+    /// A table that gets only so many batches within so long after an idle time is closed again at once. Otherwise one write to each of
+    /// a thousand shards would keep all their tables open.
+    private static let briefUse: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let lateUpkeep = TimeSpan.milliseconds(40_000)
     static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
 
@@ -62,6 +67,7 @@ final class TableWriter: Sendable {
     /// Calls `written` on this executor once the batch is in the file. Only one batch comes at a time, and perhaps a last one after it.
     func write(_ batch: TableBatch, written: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
+            batch.obsolete.free()
             let isFirst = file.perform { (file) throws(StorageError) in
                 file.waiting.append(batch)
                 return file.waiting.count == 1
@@ -101,12 +107,26 @@ final class TableWriter: Sendable {
             written()
             checkpoint()
             planShrinking()
+            closeAfterBriefUse()
         case .met(let obstacle):
             hasMet(obstacle)
             executor.enqueue(after: Self.retryInterval) { [weak self] in
                 guard let self, !file.isClosing else { return }
                 writeFirst(written)
             }
+        }
+    }
+
+    private func closeAfterBriefUse() {
+        let isFirst: Bool = batchesSinceIdle.withLock { count in
+            count? += 1
+            return count == 1
+        }
+        guard isFirst else { return }
+        executor.enqueue(after: Self.briefUse.time) { [weak self] in
+            guard let self, !file.isClosing else { return }
+            if batchesSinceIdle.withLock({ $0 ?? .max }) <= Self.briefUse.batchCount { _ = closeIfIdle(passes: 0) }
+            batchesSinceIdle.withLock { $0 = nil }
         }
     }
 
@@ -170,7 +190,8 @@ final class TableWriter: Sendable {
         executor.enqueue(after: Self.checkpointInterval) { [weak self] in
             guard let self else { return }
             isCheckpointPlanned.store(false, ordering: .relaxed)
-            checkpoint(isWanted: true)
+            // Closing has made it durable.
+            if file.isOpen { checkpoint(isWanted: true) }
         }
     }
 
@@ -199,6 +220,7 @@ final class TableWriter: Sendable {
         }
         handlers.completed(.tableDurable(upTo: closed.state.appliedUpTo))
         hasClosed(closed.state)
+        batchesSinceIdle.withLock { $0 = 0 }
         return true
     }
 
