@@ -10,12 +10,16 @@ package final class ShardClients: ClientPort {
     private let main: ShardClient
     /// A slow procedure holds up the later commands of its session. Nil before the first procedure.
     private var forProcedures: ShardClient?
+    /// A split holds up sessions that write its keys, and must not hold up itself. Nil before the first command of a split.
+    private var forTransfers: ShardClient?
     /// For the long polls of blocked clients. Nil before the first one.
     private var forLongPolls: ShardClient?
+    /// Those of the three that exist.
+    private var others: [ShardClient] = []
     private let make: (_ isLongPolling: Bool) -> ShardClient
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
-    package var peers: [NodeID] { didSet { for client in [main, forProcedures, forLongPolls] { client?.peers = peers } } }
+    package var peers: [NodeID] { didSet { for client in [main] + others { client.peers = peers } } }
     private var subscription = ChangeSubscription()
     package var onChanges: (KeyChanges?) -> Void = { _ in }
     private var leader: NodeID?
@@ -33,6 +37,7 @@ package final class ShardClients: ClientPort {
         switch command {
         case .mutation(.procedure(let procedure)) where procedure.position != .amongCommands:
             client(&forProcedures).write(.procedure(procedure), completion: completion)
+        case .mutation(.transfer(let transfer)): client(&forTransfers).write(.transfer(transfer), completion: completion)
         case .mutation(let mutation): main.write(mutation, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)
@@ -46,6 +51,7 @@ package final class ShardClients: ClientPort {
         client.peers = peers
         client.leaderIs(leader, isNotMember: isNotMember)
         stored = client
+        others.append(client)
         return client
     }
 
@@ -53,16 +59,14 @@ package final class ShardClients: ClientPort {
     package func received(_ message: ServiceMessage, from node: NodeID) {
         if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
         main.received(message, from: node)
-        forProcedures?.received(message, from: node)
-        forLongPolls?.received(message, from: node)
+        for client in others { client.received(message, from: node) }
     }
 
     package func leaderIs(_ leader: NodeID?, isNotMember: Bool) {
         self.leader = leader
         self.isNotMember = isNotMember
         main.leaderIs(leader, isNotMember: isNotMember)
-        forProcedures?.leaderIs(leader, isNotMember: isNotMember)
-        forLongPolls?.leaderIs(leader, isNotMember: isNotMember)
+        for client in others { client.leaderIs(leader, isNotMember: isNotMember) }
     }
 
     package func watchChanges(_ isWanted: Bool) { subscription.set(isWanted && !peers.isEmpty) }
@@ -81,14 +85,13 @@ package final class ShardClients: ClientPort {
             if hasLost { onChanges(nil) }
         }
         main.tick()
-        forProcedures?.tick()
-        forLongPolls?.tick()
+        for client in others { client.tick() }
     }
 
     package var deadline: Instant {
-        min(main.deadline, forProcedures?.deadline ?? .distantFuture, forLongPolls?.deadline ?? .distantFuture, subscription.deadline)
+        others.reduce(min(main.deadline, subscription.deadline)) { min($0, $1.deadline) }
     }
 
-    package var writeCount: Int { max(main.writeCount, forProcedures?.writeCount ?? 0) }
+    package var writeCount: Int { others.reduce(main.writeCount) { max($0, $1.writeCount) } }
     package var queryCount: Int { max(main.queryCount, forLongPolls?.queryCount ?? 0) }
 }

@@ -346,6 +346,17 @@ struct KeySenderTests {
         #expect(elements.map(\.value) == ((isCapped ? last - 2 : 1)...last).flatMap { Array(repeating: [$0], count: 100) })
     }
 
+    /// A new long command comes whenever the leader lets it.
+    @Test func longCommandsThatFollowEachOtherDoNotKeepTheKeys() throws {
+        let move = try Move()
+        try move.source.run(.write(SetString(key: Self.key, value: [1])))
+        move.isLockedUnlessHeld = true
+        move.sender.start()
+        #expect(move.run { move.sender.holdsWrites })
+        #expect(move.now > Instant.zero + .milliseconds(10_000), "one long command is no reason to hold writes back")
+        #expect(move.run { move.sender.stage == .finished } && !move.sender.holdsWrites)
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()
@@ -369,6 +380,7 @@ private final class Move: TimingPort {
     var deleted: ReferenceTable?
     private(set) var sender: KeySender!
     private var pending: [() -> Void] = []
+    var isLockedUnlessHeld = false
     var now = Instant.zero
     /// Of the link to the receiver, which is then 100 ms away.
     var bytesPerMillisecond: Int64?
@@ -377,6 +389,9 @@ private final class Move: TimingPort {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
         let access = KeySender.Access(
             write: { [unowned self] mutation, completion in
+                if case .transfer(.handOver) = mutation, isLockedUnlessHeld, !sender.holdsWrites {
+                    return pending.append { completion(.outcome(.failed(.locked))) }
+                }
                 pending.append { [unowned self] in completion(reply { try self.source.run(mutation) }) }
             },
             read: { [unowned self] query, completion in pending.append { [unowned self] in completion(reply { try self.read(query) }) } },

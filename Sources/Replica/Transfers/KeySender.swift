@@ -32,17 +32,6 @@ package final class KeySender {
         }
     }
 
-    /// How many keys or elements one step reads, so that they take about `bytesAtOnce`.
-    private struct BatchSize {
-        private(set) var count: Int
-        let max: Int
-
-        mutating func adapt(to itemCount: Int, of byteCount: Int, bytesAtOnce: Int) {
-            guard itemCount > 0 else { return }
-            count = min(Swift.max(itemCount * bytesAtOnce / Swift.max(byteCount, 1), 1), 2 * count, max)
-        }
-    }
-
     private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
 
     private var stepSize: StepSize
@@ -94,6 +83,9 @@ package final class KeySender {
     private var libraries: [FunctionLibrary]?
     private var throttle: WriteThrottle
     private var outbox: Outbox = Outbox()
+    /// When long commands first kept this attempt from handing the keys over.
+    private var lockedSince: Instant?
+    private let lockedTimeMax: TimeSpan
     /// This attempt has handed the keys over: what is copied now is their last state.
     private var isHandedOver = false
     private var time: UInt64 = 0
@@ -108,6 +100,7 @@ package final class KeySender {
         firstElementCount = min(limits.movedElementsMax, Self.firstElementsMax)
         elementBatch = BatchSize(count: firstElementCount, max: limits.movedElementsMax)
         throttle = WriteThrottle(holdMax: holdMax)
+        lockedTimeMax = holdMax * 16
         self.receiver = receiver
         keys = KeyBounds(receiver.keys)
         self.access = access
@@ -176,7 +169,7 @@ package final class KeySender {
         (isFirstPass, hasReadChangedKeys, isHandedOver) = (true, false, false)
         (scannedUpTo, changedDuringScan) = (0, 0)
         stepSize.reset()
-        libraries = nil
+        (libraries, lockedSince) = (nil, nil)
         tries = 0
         releaseWrites()
     }
@@ -335,15 +328,22 @@ package final class KeySender {
     }
 
     private func handOver() {
-        releaseWrites()
+        if !throttle.isDraining { releaseWrites() }
         write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
-            // A long command on the keys has to finish first. The copy goes on following its steps.
-            guard outcome != .failed(.locked) else { return wait { $0.nextStep() } }
+            guard outcome != .failed(.locked) else { return awaitLongCommands() }
+            releaseWrites()
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             (time, slotsUsed) = (UInt64(clamping: numbers[0] ?? 0), UInt64(clamping: numbers[1] ?? 0))
             (stage, isHandedOver) = (.handingOver, true)
             nextStep()
         }
+    }
+
+    /// The copy goes on following their steps. If they keep following each other, new writes have to wait.
+    private func awaitLongCommands() {
+        let since: Instant = lockedSince ?? timing.now
+        (lockedSince, throttle.isDraining) = (since, timing.now - since >= lockedTimeMax)
+        wait { $0.nextStep() }
     }
 
     /// Keys that have expired during the hand-over are gone for the receiver's first command.

@@ -31,3 +31,14 @@ struct StepSize {
 
     mutating func reset() { byteCount = usual }
 }
+
+/// How many keys or elements one step of a split reads, so that they take about `bytesAtOnce`.
+struct BatchSize {
+    private(set) var count: Int
+    let max: Int
+
+    mutating func adapt(to itemCount: Int, of byteCount: Int, bytesAtOnce: Int) {
+        guard itemCount > 0 else { return }
+        count = min(Swift.max(itemCount * bytesAtOnce / Swift.max(byteCount, 1), 1), 2 * count, max)
+    }
+}

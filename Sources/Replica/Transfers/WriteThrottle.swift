@@ -18,6 +18,9 @@ struct WriteThrottle {
     /// Nil while writes are not held back.
     private(set) var holdsUntil: Instant?
 
+    /// Writes are held back whatever the debt is, so that the long commands on the keys come to an end.
+    var isDraining: Bool = false
+
     private var hasHoldRunOut: Bool = false
     /// The fewest rows that were left to copy when a hold had run out, and how many holds have not got below that.
     private var leastBacklog: Int = .max
@@ -39,7 +42,7 @@ struct WriteThrottle {
             hasHoldRunOut = false
         }
         debt = max(debt - Self.share, 0)
-        holdsUntil = debt > Self.burstMax && !isStalled ? holdsUntil ?? now + holdMax : nil
+        holdsUntil = isDraining || debt > Self.burstMax && !isStalled ? holdsUntil ?? now + holdMax : nil
     }
 
     /// Writes have waited for as long as they may.
