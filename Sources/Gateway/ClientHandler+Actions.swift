@@ -36,8 +36,7 @@ extension ClientHandler {
             let shard = gateway.service.execute(request) { [self] reply in
                 // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
                 if let fallback, reply == .outcome(.failed(.needsProcedure)) { return order.sendFallback(fallback, sequence) }
-                completed(sequence, reply, isQuery: true)
-                if !tracked.isEmpty { tellChanged(tracked, client) }
+                completed(sequence, .service(reply), isQuery: true, tracked: tracked)
             }
             routed(sequence, to: shard)
         case .mutation(let mutation, let form):
@@ -92,7 +91,7 @@ extension ClientHandler {
             let isWanted = { [self] in context != nil }
             let collection = KeysCollection(
                 gateway: gateway, pattern: pattern, in: database, isLocal: client.readsLocally, isWanted: isWanted
-            ) { [self] in completed(sequence, $0) }
+            ) { [self] in completed(sequence, ReplyRing.Answer.reply($0), isQuery: true) }
             collection.begin()
         }
     }
@@ -157,6 +156,8 @@ extension ClientHandler {
             fill(sequence, .reply(reply))
         }
     }
+
+    func completed(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) { completed(sequence, .service(reply), isQuery: isQuery) }
 
     private func completed(_ sequence: Int, _ reply: Reply) {
         flow.completed()
@@ -228,8 +229,7 @@ extension ClientHandler {
         }
         func finish(_ replies: [TransactionReply]) {
             if holdsRequests { isGathering = false }
-            flow.completed()
-            answered(sequence, .transaction(outcomes, replies), reply.byteCount, isQuery: isQuery)
+            completed(sequence, .transaction(outcomes, replies), isQuery: isQuery)
         }
         guard !missing.isEmpty else { return finish(replies) }
         var (all, missingCount) = (replies, missing.count)
@@ -288,7 +288,7 @@ extension ClientHandler {
     }
 
     /// A key may have changed after the leader has read it, and before its reply came. So the client gets a second invalidation after the reply.
-    private func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {
+    func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {
         let changed = gateway.shared.clients.withLock { $0.tracking.hasRead(client.id, keys) }
         guard !changed.isEmpty, let mode = client.tracking else { return }
         if mode.redirect == nil, client.version == .resp3 {

@@ -4,6 +4,7 @@ package import NIOCore
 import Paxos
 import RESP
 import Replica
+import Rows
 
 /// One client's connection.
 ///
@@ -25,6 +26,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private var input = ByteBuffer()
     private var scanner: RequestScanner
+    /// The whole request that the input begins with, once the worker has parsed it.
+    private var parsed: ParsedRequest?
     var flow: ClientFlow
     /// Taken from the input, and waiting for commands of the other kind.
     var next: Action?
@@ -57,9 +60,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     private var isOverBound = false
     /// What the gateway's sums count of this client.
     private var counted = HeldBytes()
-    private var stall: Scheduled<Void>?
-    /// The client has sent something since its stall is watched.
-    private var hasSent = false
+    private let stall: StallWatch = StallWatch()
 
     private let isAlone: Bool
 
@@ -120,7 +121,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
         guard !flow.isLastTaken else { return }
         isReading = true
-        hasSent = true
+        stall.hasSent = true
         flow.received()
         if input.readableBytes == 0 {
             input = bytes
@@ -147,10 +148,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     package func channelWritabilityChanged(context: ChannelHandlerContext) {
         output.isWritable = context.channel.isWritable
         if output.isWritable {
-            if !flow.isClosing {
-                stall?.cancel()
-                stall = nil
-            }
+            if !flow.isClosing { stall.cancel() }
             scheduleProcessing()
         } else {
             watchForStall(context)
@@ -225,7 +223,7 @@ package final class ClientHandler: ChannelDuplexHandler {
             // A client that has closed its side may be gone, and would lose the next element that comes.
             perform(flow.isInputClosed ? action.withoutWaiting : action, interpreter.client)
         } while next == nil
-        if next != nil { flow.waitsForOtherKind() }
+        if next != nil || isGathering { flow.waitsForOtherKind() }
         if input.readableBytes == 0 || flow.isLastTaken { input = ByteBuffer() }
     }
 
@@ -258,10 +256,10 @@ package final class ClientHandler: ChannelDuplexHandler {
             input.withUnsafeReadableBytes { bytes in
                 do throws(ProtocolError) {
                     progress = try scanner.scan(bytes)
-                    if case .request = progress {
-                        let byteCount = scanner.position
-                        action = scanner.withArguments(in: bytes) { take($0, byteCount: byteCount, interpreter) }
-                    }
+                    guard case .request = progress else { return }
+                    let byteCount: Int = scanner.position
+                    if byteCount >= gateway.limits.longRequestBytes, beginParsing(for: interpreter.client) { return progress = .incomplete }
+                    action = scanner.withArguments(in: bytes) { take($0, byteCount: byteCount, interpreter) }
                 } catch {
                     failure = error
                 }
@@ -278,10 +276,20 @@ package final class ClientHandler: ChannelDuplexHandler {
         return nil
     }
 
+    /// The request stays in the input meanwhile. So it is checked and counted only when it is taken.
+    private func beginParsing(for client: ClientState) -> Bool {
+        guard parsed == nil, let work: LongWork = LongWork(gateway) else { return false }
+        isGathering = work.parse(input, scanner, of: client) { [self] in
+            (parsed, isGathering) = ($0, false)
+            scheduleProcessing()
+        }
+        return isGathering
+    }
+
     private func take(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter) -> Action {
         takenWork = (interpreter.client.transaction == nil ? 0 : takenWork) + Admission.work(of: arguments, byteCount: byteCount)
         interpreter.client.lastRequestAt = takenAt
-        let action = interpreter.interpret(arguments)
+        let action = interpreter.interpret(arguments, parsed: parsed.take())
         keepIfWaiting(arguments, action)
         if gateway.hasMonitors, interpreter.client.lastCommand?.flags.contains(.admin) == false {
             gateway.show(arguments, of: interpreter.client)
@@ -350,9 +358,14 @@ package final class ClientHandler: ChannelDuplexHandler {
         if context != nil, let work = ring.set(shard: shard, of: sequence) { gateway.admission.routed(work, to: shard, &share) }
     }
 
-    func completed(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) {
-        if case .failed(.busy) = reply { flow.completed(isRefused: true) } else { flow.completed() }
-        answered(sequence, .service(reply), reply.byteCount, isQuery: isQuery)
+    /// `tracked` are the keys that the client caches by this reply.
+    func completed(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool, tracked: [Key] = []) {
+        if answer.hasItems(atLeast: gateway.limits.longReplyItems), let work = LongWork(gateway), let slot = ring.waitingSlot(sequence) {
+            return work.encode(answer, for: slot) { [self] in completed(sequence, .encoded($0), isQuery: isQuery, tracked: tracked) }
+        }
+        if case .service(.failed(.busy)) = answer { flow.completed(isRefused: true) } else { flow.completed() }
+        answered(sequence, answer, answer.byteCount, isQuery: isQuery)
+        if !tracked.isEmpty, let client { tellChanged(tracked, client) }
     }
 
     /// The size of a shard's answer says how large the next ones may be.
@@ -399,15 +412,10 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
         guard !slot.isSilent else { return }
-        let start = output.newest.writerIndex
-        switch answer {
-        case .service(let reply): output.newest.write(reply, in: slot.form, as: slot.version)
-        case .reply(let reply): output.newest.write(reply, as: slot.version)
-        case .transaction(let outcomes, let replies): output.newest.write(replies, outcomes, as: slot.version)
-        case .waiting: invariant(false, "a reply that is taken from the ring is there")
-        }
-        if let command = slot.command, output.newest.getInteger(at: start) == UInt8(ascii: "-") {
-            gateway.clock.countError(output.newest.readableBytesView[(start + 1)...], command: command.ordinal)
+        let start: Int = output.newest.readableBytes
+        output.newest.write(answer, in: slot.form, as: slot.version)
+        if let command = slot.command, output.newest.getInteger(at: output.newest.readerIndex + start) == UInt8(ascii: "-") {
+            gateway.clock.countError(output.newest.readableBytesView.dropFirst(start + 1), command: command.ordinal)
         }
         output.cut()
     }
@@ -450,16 +458,11 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// A client that takes none of its replies for a while is closed, unless it sends meanwhile and may go on with that.
     private func watchForStall(_ context: ChannelHandlerContext) {
-        guard stall == nil else { return }
-        hasSent = false
-        let takenBytes = output.takenBytes(context)
-        stall = context.eventLoop.assumeIsolated().scheduleTask(in: gateway.limits.stalledOutputTime) { [self] in
-            stall = nil
+        stall.start(context, output, for: gateway.limits.stalledOutputTime) { [self] isTaking in
             guard let context = self.context, flow.isClosing || flow.pause == .output || !output.isWritable else { return }
-            let isTaking = output.takenBytes(context) > takenBytes
             // A client that the gateway did not read from could not send. Closed connections may have made room for it since.
             let isHeldBack = flow.pause == .output && isOutputBehind && !mayRead
-            let isSending = (hasSent || isReadHeldBack) && !isHeldBack
+            let isSending = (stall.hasSent || isReadHeldBack) && !isHeldBack
             guard isTaking || isSending else { return abandon(context) }
             watchForStall(context)
             scheduleProcessing()
@@ -484,7 +487,6 @@ package final class ClientHandler: ChannelDuplexHandler {
         output = ReplyOutput(pieceBytesMax: 0)
         next = nil
         countHeld()
-        stall?.cancel()
-        stall = nil
+        stall.cancel()
     }
 }

@@ -13,7 +13,8 @@ final class CommandInterpreter {
 
     var queue: TransactionQueue { TransactionQueue(gateway: gateway, client: client) }
 
-    func interpret(_ arguments: Arguments) -> Action {
+    /// `parsed` is what the parser has already made of the request.
+    func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil) -> Action {
         gateway.counters.commands += 1
         // An unknown command must not count as the one before it.
         client.lastCommand = nil
@@ -26,7 +27,7 @@ final class CommandInterpreter {
             if !client.isUnrestricted { try checkACL(command, arguments) }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return queue.enqueue(command, arguments) }
-            return try perform(command, arguments)
+            return try perform(command, arguments, parsed)
         } catch {
             return .error(error.text)
         }
@@ -39,9 +40,9 @@ final class CommandInterpreter {
         }
     }
 
-    private func perform(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) -> Action {
+    private func perform(_ command: CommandSpecification, _ arguments: Arguments, _ known: ParsedRequest?) throws(RequestError) -> Action {
         if let data = command.data {
-            let parsed = try gateway.parse(data, arguments, in: client.database)
+            let parsed: ParsedCommand = if let known { try known.get() } else { try gateway.parse(data, arguments, in: client.database) }
             let action = Action(parsed, isLocal: client.readsLocally)
             guard parsed.hasProcedureFallback else { return action }
             if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {

@@ -13,6 +13,10 @@ package struct GatewayLimits: Hashable, Sendable {
     package var largestCommandBytes: Int = (64 << 20) + (512 << 10)
     /// The members that a geospatial search looks at on the table's thread, about a millisecond of work. A wider one runs as a procedure.
     package var searchedMembersMax: Int = 512
+    /// From this size on, the `GatewayWorker` parses a request.
+    package var longRequestBytes: Int = 512 << 10
+    /// From this many items on, it encodes a reply.
+    package var longReplyItems: Int = 8192
     /// Input that may wait behind a waiting command, in bytes. Beyond this, the gateway stops reading from the client.
     package var waitingInputBytesMax = 64 << 10
     /// The unfinished requests of all clients together, in bytes. Small ones are not counted. The client that exceeds the limit gets

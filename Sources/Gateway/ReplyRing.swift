@@ -1,14 +1,17 @@
 import Commands
+import NIOCore
 import Paxos
 import RESP
 import Replica
 
 /// The replies that a connection owes, in the order of their requests. The ring grows up to the limit on outstanding commands.
 struct ReplyRing {
-    enum Answer {
+    enum Answer: Sendable {
         case waiting
         case service(ServiceReply)
         case reply(Reply)
+        /// A long reply, as the client gets it.
+        case encoded(ByteBuffer)
         /// `EXEC`: the reply to each command.
         case transaction([Outcome], [TransactionReply])
     }
@@ -51,6 +54,9 @@ struct ReplyRing {
         return true
     }
 
+    /// Nil if its answer has come.
+    func waitingSlot(_ sequence: Int) -> Slot? { isWaiting(sequence) ? slots[sequence & (slots.count - 1)] : nil }
+
     /// Whether all earlier replies have been written.
     func isFirst(_ sequence: Int) -> Bool { count > 0 && sequence == head }
 
@@ -58,7 +64,7 @@ struct ReplyRing {
     mutating func fill(_ sequence: Int, with answer: Answer) -> CommandUnderway? {
         invariant(isWaiting(sequence), "a command is answered once")
         slots[sequence & (slots.count - 1)]?.answer = answer
-        heldBytes += Self.byteCount(of: answer)
+        heldBytes += answer.byteCount
         return slots[sequence & (slots.count - 1)]?.command
     }
 
@@ -85,7 +91,7 @@ struct ReplyRing {
         guard count > 0, let slot = slots[head & (slots.count - 1)] else { return nil }
         if case .waiting = slot.answer { return nil }
         slots[head & (slots.count - 1)] = nil
-        heldBytes -= Self.byteCount(of: slot.answer)
+        heldBytes -= slot.answer.byteCount
         head += 1
         count -= 1
         return slot
@@ -99,11 +105,15 @@ struct ReplyRing {
         slots = larger
     }
 
-    private static func byteCount(of answer: Answer) -> Int {
-        switch answer {
+}
+
+extension ReplyRing.Answer {
+    var byteCount: Int {
+        switch self {
         case .waiting: 0
         case .service(let reply): reply.byteCount
         case .reply(let reply): reply.byteCount
+        case .encoded(let bytes): bytes.readableBytes
         case .transaction(let outcomes, _): ServiceReply.outcome(.transaction(outcomes)).byteCount
         }
     }

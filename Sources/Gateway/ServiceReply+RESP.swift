@@ -1,10 +1,21 @@
 import Commands
 import NIOCore
+import Paxos
 import RESP
 import Replica
 import ShardState
 
 extension ByteBuffer {
+    mutating func write(_ answer: ReplyRing.Answer, in form: ReplyForm, as version: ProtocolVersion) {
+        switch answer {
+        case .service(let reply): write(reply, in: form, as: version)
+        case .reply(let reply): write(reply, as: version)
+        case .encoded(let bytes): if readableBytes == 0 { self = bytes } else { writeImmutableBuffer(bytes) }
+        case .transaction(let outcomes, let replies): write(replies, outcomes, as: version)
+        case .waiting: invariant(false, "a reply that is taken from the ring is there")
+        }
+    }
+
     mutating func write(_ reply: ServiceReply, in form: ReplyForm, as version: ProtocolVersion) {
         switch reply {
         case .failed(let failure): writeError(failure.parts.code, failure.parts.text)

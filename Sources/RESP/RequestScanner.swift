@@ -14,7 +14,7 @@ struct ArgumentSpan {
 ///
 ///     request = "*" count CRLF { "$" length CRLF bytes CRLF }   an array of bulk strings, or
 ///               words LF                                        an inline command
-package struct RequestScanner {
+package struct RequestScanner: Sendable {
     package enum Progress {
         /// The rest has not arrived yet.
         case incomplete
@@ -37,6 +37,7 @@ package struct RequestScanner {
         case inline
         case bulkHeader
         case bulk(length: Int)
+        case whole
     }
 
     private let limits: Limits
@@ -97,8 +98,8 @@ package struct RequestScanner {
                 spans.append(ArgumentSpan(start: UInt32(position), count: UInt32(length)))
                 position = end + 2
                 missing -= 1
-                if missing == 0 { return .request }
-                stage = .bulkHeader
+                stage = missing == 0 ? .whole : .bulkHeader
+            case .whole: return .request
             }
         }
     }
@@ -155,6 +156,7 @@ package struct RequestScanner {
         if words.spans.isEmpty { return .empty }
         inlineBytes = words.bytes
         spans = words.spans
+        stage = .whole
         return .request
     }
 

@@ -14,7 +14,7 @@ package enum PrintableText {
 
     /// An encoded JSON document with the same meaning. The encoder has escaped only the characters below the space.
     package static func json(_ text: String) -> String {
-        replacingControls(in: text) { $0 < " " ? String($0) : "\\u" + digits($0, 4) }
+        text.utf8.allSatisfy { $0 < 0x7F } ? text : replacingControls(in: text) { $0 < " " ? String($0) : "\\u" + digits($0, 4) }
     }
 
     private static func replacingControls(in text: String, with replacement: (Unicode.Scalar) -> String) -> String {

@@ -14,6 +14,11 @@ import Testing
         }
         _ = try subscriber.ask("PUNSUBSCRIBE", "n*", "news", "never*")
         #expect(try publisher.ask("PUBLISH", "news", "m") == ":4\r\n")
+        _ = try subscriber.ask("PSUBSCRIBE", "*ab", "*ba", "*a" + long, "*b" + long)
+        _ = try subscriber.ask("PUNSUBSCRIBE", "*s")
+        for (channel, count) in [("cab", 1), ("abc", 0), ("ca" + long, 1), ("c" + long, 0), ("as", 0)] {
+            #expect(try publisher.ask("PUBLISH", channel, "m") == ":\(count)\r\n")
+        }
     }
 
     /// A message as RESP2 has it.

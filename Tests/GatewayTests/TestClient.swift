@@ -11,13 +11,15 @@ final class TestClient {
     let gateway: Gateway
     let channel: EmbeddedChannel
 
-    convenience init(limits: GatewayLimits = GatewayLimits(), settings: ClusterSettings = ClusterSettings()) throws {
+    convenience init(limits: GatewayLimits = GatewayLimits(), settings: ClusterSettings = ClusterSettings(), worker: GatewayWorker? = nil)
+        throws
+    {
         let eventLoop = EmbeddedEventLoop()
         let loops = LoopSet([eventLoop])
         var limits = limits
         // Otherwise the gateway raises a small limit until the longest value fits.
         if limits.commandBytesMax != GatewayLimits().commandBytesMax { limits.largestCommandBytes = limits.commandBytesMax }
-        try self.init(Loop(0, of: loops), SharedGateway(loops: loops, settings: settings, limits: limits), on: eventLoop)
+        try self.init(Loop(0, of: loops), SharedGateway(loops: loops, settings: settings, limits: limits, worker: worker), on: eventLoop)
     }
 
     /// Makes the gateway of one loop, and connects to it.

@@ -1,35 +1,56 @@
 import Rows
 
-/// The patterns that have subscribers, by their literal prefixes. So a channel is compared only with those that begin as it does.
+/// The patterns that have subscribers, by their literal prefixes or suffixes. So a channel is compared only with those that begin or end as
+/// it does.
 struct PatternIndex {
-    /// A channel costs one look-up for each length in use.
-    private static let prefixBytesMax: Int = 64
+    private var byPrefix: PatternsByStart = PatternsByStart()
+    private var bySuffix: PatternsByStart = PatternsByStart()
 
-    private var byPrefix: [ArraySlice<UInt8>: [Bytes: Glob]] = [:]
-    /// How many prefixes have each length.
-    private var prefixCounts: [Int] = Array(repeating: 0, count: prefixBytesMax + 1)
+    mutating func insert(_ pattern: Bytes) { change(pattern) { $0.insert(pattern, $1, at: $2) } }
+    mutating func remove(_ pattern: Bytes) { change(pattern) { index, _, start in index.remove(pattern, at: start) } }
 
-    mutating func insert(_ pattern: Bytes) {
-        let glob = Glob(pattern)
-        let prefix = glob.literalPrefix.prefix(Self.prefixBytesMax)
-        if byPrefix[prefix] == nil { prefixCounts[prefix.count] += 1 }
-        byPrefix[prefix, default: [:]][pattern] = glob
-    }
-
-    mutating func remove(_ pattern: Bytes) {
-        let prefix = Glob(pattern).literalPrefix.prefix(Self.prefixBytesMax)
-        byPrefix[prefix]?[pattern] = nil
-        guard byPrefix[prefix]?.isEmpty == true else { return }
-        byPrefix[prefix] = nil
-        prefixCounts[prefix.count] -= 1
+    /// The longer one of the two leaves fewer candidates.
+    private mutating func change(_ pattern: Bytes, _ body: (inout PatternsByStart, Glob, Bytes) -> Void) {
+        let glob: Glob = Glob(pattern)
+        let (prefix, suffix): (Bytes, Bytes) = (glob.literalPrefix, glob.reversedLiteralSuffix)
+        if prefix.count >= suffix.count { body(&byPrefix, glob, prefix) } else { body(&bySuffix, glob, suffix) }
     }
 
     func patterns(matching channel: Bytes) -> [Bytes] {
-        guard !byPrefix.isEmpty else { return [] }
-        var patterns: [Bytes] = []
-        for length in 0...min(channel.count, Self.prefixBytesMax) where prefixCounts[length] > 0 {
-            for (pattern, glob) in byPrefix[channel[..<length]] ?? [:] where glob.matches(channel) { patterns.append(pattern) }
+        byPrefix.patterns(matching: channel, start: channel)
+            + bySuffix.patterns(matching: channel, start: channel.suffix(PatternsByStart.bytesMax).reversed())
+    }
+}
+
+private struct PatternsByStart {
+    /// A channel costs one look-up for each length in use.
+    static let bytesMax: Int = 64
+
+    private var patterns: [ArraySlice<UInt8>: [Bytes: Glob]] = [:]
+    /// How many starts have each length.
+    private var counts: [Int] = Array(repeating: 0, count: bytesMax + 1)
+
+    mutating func insert(_ pattern: Bytes, _ glob: Glob, at literal: Bytes) {
+        let start: ArraySlice<UInt8> = literal.prefix(Self.bytesMax)
+        if patterns[start] == nil { counts[start.count] += 1 }
+        patterns[start, default: [:]][pattern] = glob
+    }
+
+    mutating func remove(_ pattern: Bytes, at literal: Bytes) {
+        let start: ArraySlice<UInt8> = literal.prefix(Self.bytesMax)
+        patterns[start]?[pattern] = nil
+        guard patterns[start]?.isEmpty == true else { return }
+        patterns[start] = nil
+        counts[start.count] -= 1
+    }
+
+    func patterns(matching channel: Bytes, start: @autoclosure () -> Bytes) -> [Bytes] {
+        guard !patterns.isEmpty else { return [] }
+        let start: Bytes = start()
+        var found: [Bytes] = []
+        for length in 0...min(start.count, Self.bytesMax) where counts[length] > 0 {
+            for (pattern, glob) in patterns[start[..<length]] ?? [:] where glob.matches(channel) { found.append(pattern) }
         }
-        return patterns
+        return found
     }
 }

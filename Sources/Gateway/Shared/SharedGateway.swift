@@ -33,8 +33,11 @@ package final class SharedGateway: Sendable {
     let databaseSizes = Mutex<[Int64]>([])
     let lastArrival = Mutex<Int64>(0)
     let memory: ClientMemory
+    /// Without one, the event loops do all the work.
+    let worker: GatewayWorker?
 
-    package init(loops: LoopSet, settings: ClusterSettings, limits: GatewayLimits = GatewayLimits()) {
+    package init(loops: LoopSet, settings: ClusterSettings, limits: GatewayLimits = GatewayLimits(), worker: GatewayWorker? = nil) {
+        self.worker = worker
         var limits = limits
         limits.fit(settings)
         self.limits = limits

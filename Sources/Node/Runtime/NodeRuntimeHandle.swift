@@ -38,7 +38,7 @@ final class NodeRuntimeHandle: Sendable {
         let loops = LoopSet(Array(group.makeIterator()))
         var limits = GatewayLimits()
         limits.clientsMax = clientsMax
-        let gateway = SharedGateway(loops: loops, settings: parts.groups.cluster.settings, limits: limits)
+        let gateway = SharedGateway(loops: loops, settings: parts.groups.cluster.settings, limits: limits, worker: GatewayWorker())
         let shards = PerLoop<NodeShards>(loops)
         let made = loops.eventLoops.enumerated().map { index, eventLoop in
             eventLoop.submit {

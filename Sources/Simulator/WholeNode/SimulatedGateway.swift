@@ -38,7 +38,10 @@ final class SimulatedGateway {
 
     func start(_ router: Router) {
         let (simulation, node, loops) = (life.simulation, life.node, LoopSet([loop]))
-        let shared = SharedGateway(loops: loops, settings: simulation.cluster.settings, limits: simulation.limits.gateway)
+        let worker: GatewayWorker = GatewayWorker { [random] loop, work in
+            loop.scheduleTask(in: .microseconds(Int64(random() % 8000)), work)
+        }
+        let shared = SharedGateway(loops: loops, settings: simulation.cluster.settings, limits: simulation.limits.gateway, worker: worker)
         gateway = Gateway(
             loop: Loop(0, of: loops), shared: shared, service: router, address: node.description.client, version: "simulated",
             wallClockMicroseconds: wallClock, scriptEngine: engine,

@@ -82,7 +82,10 @@ final class ShardLife {
         let tableThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
         let writerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
         let snapshotThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
-        let readerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) * 4 }
+        let readerThread = VirtualThread(life: life) { [unowned node] in
+            // Several entries are applied during a slow one.
+            node.random.isTrue(perMille: 300) ? node.random.span(10_000...150_000) : node.random.span(node.tableDelay) * 4
+        }
         let owner = ReplicaOwner(simulation.cluster, node.description, description)
         let bytesBefore = node.bytesWrittenToLogs
         let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: isWitness).open(

@@ -76,6 +76,7 @@ struct SimulationLimits {
         // With little work in a step, ordinary commands take several.
         var steps = SeededRandom(seed: seed &+ 2 << 48, .wholeNode)
         shard.stepWorkMax = steps.pick([shard.stepWorkMax, 400, 60, 60, 20])
+        if steps.pick([false, true]) { (gateway.longRequestBytes, gateway.longReplyItems) = (300, 10) }
         // With a small α, a new configuration governs before the run ends.
         group.alpha = plan.hasMoves ? 64 : max(group.alpha, 64)
         if plan.witnesses.contains(where: { $0 != nil }) { storage.logBytesMax = usual.storage.logBytesMax }

@@ -1,0 +1,75 @@
+import Gateway
+import NIOCore
+import NIOEmbedded
+import Rows
+import Synchronization
+import Testing
+
+/// Long requests and replies leave the event loop. Here their work is done when the test says so.
+@Suite struct WorkerTests {
+    private final class Jobs: Sendable { let all = Mutex<[@Sendable () -> Void]>([]) }
+
+    private let jobs = Jobs()
+    private let client: TestClient
+    private let other: TestClient
+    private let push = request(["RPUSH", "list"] + (1...12).map { "element \($0)" })
+
+    init() throws {
+        var limits = GatewayLimits()
+        (limits.longRequestBytes, limits.longReplyItems) = (200, 10)
+        client = try TestClient(limits: limits, worker: GatewayWorker { [jobs] _, work in jobs.all.withLock { $0.append(work) } })
+        other = try TestClient(beside: client)
+    }
+
+    private func work() throws {
+        let waiting = jobs.all.withLock { exchange(&$0, with: []) }
+        try #require(!waiting.isEmpty)
+        for job in waiting { job() }
+        client.channel.embeddedEventLoop.run()
+    }
+
+    @Test func aPipelineKeepsItsOrderAndOthersAreServed() throws {
+        try client.send(request("SELECT", "1") + push + request("LLEN", "list") + request("LPOP", "list", "11") + request("PING"))
+        #expect(try client.received() == "+OK\r\n" && other.ask("SELECT", "1") == "+OK\r\n" && other.ask("LLEN", "list") == ":0\r\n")
+        try work()
+        #expect(try client.received() == ":12\r\n:12\r\n" && other.ask("LLEN", "list") == ":1\r\n")
+        try work()
+        let reply = try client.received()
+        #expect(reply.hasPrefix("*11\r\n$9\r\nelement 1\r\n") && reply.hasSuffix("element 11\r\n+PONG\r\n"))
+    }
+
+    @Test func aClientThatHasClosedItsSideIsAnswered() throws {
+        try client.send(push)
+        client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        try work()
+        #expect(try client.received() == ":12\r\n" && !client.isConnected)
+    }
+
+    @Test func rightsCountAsOfTheEndOfParsing() throws {
+        client.gateway.use(try Users(text: "user default on nopass ~* +@all"))
+        try client.send(push + request("LLEN", "list"))
+        client.gateway.use(try Users(text: "user default on nopass ~* +@all -rpush"))
+        try work()
+        let reply = try client.received()
+        #expect(reply.hasPrefix("-NOPERM") && reply.hasSuffix("\r\n:0\r\n"))
+    }
+
+    @Test func aChangeDuringEncodingInvalidatesBehindTheReply() throws {
+        try client.send(request("HELLO", "3") + request("CLIENT", "TRACKING", "ON") + push)
+        try work()
+        _ = try client.received()
+        #expect(try client.ask("LRANGE", "list", "0", "-1") == "")
+        client.gateway.changed(KeyChanges([KeyChange(key: Array("list".utf8), events: [])]))
+        try work()
+        #expect(try client.received().hasSuffix("element 12\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nlist\r\n"))
+    }
+
+    @Test func aFullWorkerLeavesTheRestToTheEventLoop() throws {
+        try client.send(push)
+        try work()
+        try client.send((1...40).flatMap { _ in request("LRANGE", "list", "0", "-1") })
+        #expect(jobs.all.withLock(\.count) == 16)
+        try work()
+        #expect(try client.received().split(separator: "*12").count == 41)
+    }
+}
