@@ -137,6 +137,23 @@ import Testing
         #expect(try 170..<200 ~= #require(try shard.rows.collection(of: key)).count)
     }
 
+    @Test func aHashIsDueWithItsEarliestField() throws {
+        let client = try TestClient()
+        var (shard, slot): (Shard, UInt64) = (Shard(workMax: nil), 1)
+        try shard.apply(.openSession(timeToLive: .max), slot: slot)
+        let steps: [(String, [UInt64])] = [
+            ("HSET h a 1 b 2 c 3;HPEXPIREAT h 5000 FIELDS 2 a b", [5000]), ("HPEXPIREAT h 4000 FIELDS 1 c", [4000]),
+            ("HPEXPIREAT h 6000 FIELDS 2 c a", [5000]), ("HDEL h b", [6000]), ("HPERSIST h FIELDS 2 a c", []),
+        ]
+        for (lines, details) in steps {
+            for case .mutation(let mutation) in try commands(lines, client) {
+                slot += 1
+                try shard.apply(mutation, slot: slot)
+            }
+            #expect(try shard.rows.collection(of: Array("h".utf8))?.details == details, "\(lines)")
+        }
+    }
+
     @Test(arguments: 1...12 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
