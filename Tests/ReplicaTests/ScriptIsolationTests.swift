@@ -120,6 +120,23 @@ private final class Leader: ProcedurePort {
         #expect(try #require(leader.answer(try elements(of: leader.find("list")))) != before)
     }
 
+    @Test func aScriptWaitsForALockedKeyOnlyForSomeTime() throws {
+        let leader = try Leader()
+        var reply: ServiceReply?
+        let script = Procedure(requests: [[bytes("script")]], keys: [bytes("k")])
+        leader.shard.server.execute(.mutation(.procedure(script)), isLocal: false) { reply = $0 }
+        leader.settle()
+        leader.shard.holdsReads = true
+        leader.find("k")
+        leader.shard.server.completed(.pendingQueries(leader.shard.queries.suffix(1)))
+        leader.shard.server.completed(.answers([.failed(.locked)]))
+        leader.giveUp()
+        leader.shard.run(for: .milliseconds(2_000))
+        #expect(reply == nil && leader.current == nil)
+        leader.shard.run(for: .milliseconds(1_000))
+        if case .failed(.busy)? = reply {} else { Issue.record("the reply is \(String(describing: reply))") }
+    }
+
     @Test func aScriptGetsNoRowsOfTwoStates() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "a")
