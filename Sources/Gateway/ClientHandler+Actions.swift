@@ -17,8 +17,8 @@ extension ClientHandler {
             return gateway.scheduler.pause(self)
         }
         flow.took()
-        isSilent = client.takeSilence()
-        defer { isSilent = false }
+        isSilent = isNextSilent.take() ?? client.takeSilence()
+        defer { (isNextSilent, isSilent) = (next == nil ? nil : isSilent, false) }
         switch action {
         case .reply(let reply): answer(reply, client.version)
         case .lastReply(let reply):
@@ -31,12 +31,12 @@ extension ClientHandler {
         case .query(let request, let form, let words):
             if case .command(.query(let query)) = request, words == nil, client.tracking == nil, read(query, form, client) { return }
             guard let sequence = begin(action, .query, form, client) else { return }
-            let tracked = trackedKeys(request, client)
+            if client.tracking != nil, gateway.reads(request.keys, client) { ring.track(request.keys, of: sequence) }
             let fallback = words.map { procedure(ProcedureRequest(words: $0, keys: request.keys), client) }
             let shard = gateway.service.execute(request) { [self] reply in
                 // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
                 if let fallback, reply == .outcome(.failed(.needsProcedure)) { return order.sendFallback(fallback, sequence) }
-                completed(sequence, .service(reply), isQuery: true, tracked: tracked)
+                completed(sequence, reply, isQuery: true)
             }
             routed(sequence, to: shard)
         case .mutation(let mutation, let form):
@@ -283,16 +283,12 @@ extension ClientHandler {
 
     // MARK: - Tracking
 
-    private func trackedKeys(_ request: ServiceRequest, _ client: ClientState) -> [[UInt8]] {
-        client.tracking != nil && gateway.reads(request.keys, client) ? request.keys : []
-    }
-
     /// A key may have changed after the leader has read it, and before its reply came. So the client gets a second invalidation after the reply.
     func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {
         let changed = gateway.shared.clients.withLock { $0.tracking.hasRead(client.id, keys) }
         guard !changed.isEmpty, let mode = client.tracking else { return }
         if mode.redirect == nil, client.version == .resp3 {
-            answer(.push([.text("invalidate"), .array(changed.map { .bulk(Database.name(of: $0)) })]), client.version)
+            output.newest.write(.push([.text("invalidate"), .array(changed.map { .bulk(Database.name(of: $0)) })]), as: .resp3)
         } else {
             gateway.withClients { $0.invalidate(changed, for: client.id) }
         }

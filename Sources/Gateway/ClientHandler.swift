@@ -4,7 +4,6 @@ package import NIOCore
 import Paxos
 import RESP
 import Replica
-import Rows
 
 /// One client's connection.
 ///
@@ -44,6 +43,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     var share: Admission.Share = Admission.Share()
     /// The client wants no reply to the command that is being taken.
     var isSilent = false
+    /// The same for `next`, once it has had to wait.
+    var isNextSilent: Bool?
     private var estimate: ReplyEstimate
     var output: ReplyOutput
     /// The command with which the client is blocked.
@@ -358,14 +359,13 @@ package final class ClientHandler: ChannelDuplexHandler {
         if context != nil, let work = ring.set(shard: shard, of: sequence) { gateway.admission.routed(work, to: shard, &share) }
     }
 
-    /// `tracked` are the keys that the client caches by this reply.
-    func completed(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool, tracked: [Key] = []) {
+    func completed(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool) {
         if answer.hasItems(atLeast: gateway.limits.longReplyItems), let work = LongWork(gateway), let slot = ring.waitingSlot(sequence) {
-            return work.encode(answer, for: slot) { [self] in completed(sequence, .encoded($0), isQuery: isQuery, tracked: tracked) }
+            return work.encode(answer, for: slot) { [self] in completed(sequence, .encoded($0), isQuery: isQuery) }
         }
         if case .service(.failed(.busy)) = answer { flow.completed(isRefused: true) } else { flow.completed() }
         answered(sequence, answer, answer.byteCount, isQuery: isQuery)
-        if !tracked.isEmpty, let client { tellChanged(tracked, client) }
+
     }
 
     /// The size of a shard's answer says how large the next ones may be.
@@ -411,6 +411,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
+        defer { if let keys = slot.tracked, let client { tellChanged(keys, client) } }
         guard !slot.isSilent else { return }
         let start: Int = output.newest.readableBytes
         output.newest.write(answer, in: slot.form, as: slot.version)

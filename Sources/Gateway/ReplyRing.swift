@@ -3,6 +3,7 @@ import NIOCore
 import Paxos
 import RESP
 import Replica
+import Rows
 
 /// The replies that a connection owes, in the order of their requests. The ring grows up to the limit on outstanding commands.
 struct ReplyRing {
@@ -25,6 +26,8 @@ struct ReplyRing {
         var isSilent = false
         /// Nil where the answer was known at once.
         var command: CommandUnderway?
+        /// The keys that the client caches by this reply.
+        var tracked: [Key]?
     }
 
     private var slots: [Slot?] = []
@@ -53,6 +56,8 @@ struct ReplyRing {
         }
         return true
     }
+
+    mutating func track(_ keys: [Key], of sequence: Int) { slots[sequence & (slots.count - 1)]?.tracked = keys }
 
     /// Nil if its answer has come.
     func waitingSlot(_ sequence: Int) -> Slot? { isWaiting(sequence) ? slots[sequence & (slots.count - 1)] : nil }

@@ -3,7 +3,7 @@
 package enum Work {
     package static let lookUp: Int = 4
     package static let write: Int = 6
-    private static let bytesOfUnit: Int = 512
+    package static let bytesOfUnit: Int = 512
 
     package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesOfUnit }
     package static func ofReading(_ element: Element) -> Int { 1 + ofBytes(element.subkey.count + element.value.count) }

@@ -64,6 +64,24 @@ import Testing
         #expect(try client.received().hasSuffix("element 12\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nlist\r\n"))
     }
 
+    @Test func aChangeInvalidatesBehindAReplyThatWaitsForALongOne() throws {
+        try client.send(request("HELLO", "3") + request("CLIENT", "TRACKING", "ON") + push + request("SET", "k", "old"))
+        try work()
+        _ = try client.received()
+        try client.send(request("LRANGE", "list", "0", "-1") + request("GET", "k"))
+        client.gateway.changed(KeyChanges([KeyChange(key: Array("k".utf8), events: [])]))
+        try work()
+        #expect(try client.received().hasSuffix("old\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n"))
+    }
+
+    @Test func aSkippedReplyStaysSkippedWhileItsCommandWaits() throws {
+        try client.send(
+            push + request("LRANGE", "list", "0", "-1") + request("CLIENT", "REPLY", "SKIP") + request("SET", "k", "v") + request("PING"))
+        try work()
+        try work()
+        #expect(try client.received().hasSuffix("element 12\r\n+PONG\r\n"))
+    }
+
     @Test func aFullWorkerLeavesTheRestToTheEventLoop() throws {
         try client.send(push)
         try work()

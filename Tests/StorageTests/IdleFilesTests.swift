@@ -50,6 +50,8 @@ import Testing
     }
 
     @Test func oneWriteKeepsAnIdleTableOpenOnlyBriefly() throws {
+        for _ in 0..<6 { replicas.executor.runDelayed() }
+        try rest()
         replica.table.apply([set(4, "key4", "value4")])
         replicas.executor.runDelayed()
         #expect(isTableOpen)

@@ -89,14 +89,14 @@ struct Sort: ReadOperation {
     ) throws -> Result<BoundedAnswer, CommandFailure> {
         let collection = try rows.collection(of: key)
         var elements = try collection.map { try self.elements(of: $0, in: rows) } ?? []
-        if let order: SortOrder = collection.flatMap({ order(of: $0.kind) }) {
-            var entries: [Bytes] = []
+        if let collection, reorders(collection.kind) {
+            var entries: [SortEntry] = []
             for element in elements {
-                guard let entry: Bytes = try entry(of: element, in: order, rows, context) else { return .failure(.scoresNotNumbers) }
+                guard let entry: SortEntry = try entry(of: element, in: rows, context) else { return .failure(.scoresNotNumbers) }
                 entries.append(entry)
             }
-            entries.sort(by: order.comesBefore)
-            elements = entries.map(order.element)
+            entries.sort { isDescending ? $1.precedes($0) : $0.precedes($1) }
+            elements = entries.map(\.element)
         }
         var answer = BoundedAnswer()
         for element in elements[kept(of: elements.count)] {
@@ -109,21 +109,14 @@ struct Sort: ReadOperation {
         return .success(answer)
     }
 
-    /// Nil if the elements stay as they are.
-    func order(of kind: Collection.Kind) -> SortOrder? {
-        guard isUnsorted else {
-            return SortOrder(weights: isByText ? weightPattern.isEmpty ? .none : .texts : .numbers, isDescending: isDescending)
-        }
-        return ordersSets && kind == .set ? SortOrder(weights: .none, isDescending: isDescending) : nil
-    }
+    func reorders(_ kind: Collection.Kind) -> Bool { !isUnsorted || ordersSets && kind == .set }
 
     /// Nil if the element's weight has to be a number, and is none.
-    func entry(of element: Bytes, in order: SortOrder, _ rows: some ReadableRows, _ context: OperationContext) throws -> Bytes? {
-        guard order.weights != .none else { return element }
+    func entry(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> SortEntry? {
+        if isUnsorted || isByText && weightPattern.isEmpty { return SortEntry(element: element) }
         let weight: Bytes? = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
-        guard order.weights == .numbers else { return SortOrder.entry(element, text: weight ?? []) }
-        guard let number: Double = weight.map({ Double(String(decoding: $0, as: UTF8.self)) }) ?? 0, !number.isNaN else { return nil }
-        return SortOrder.entry(element, number: number)
+        guard !isByText, let weight else { return SortEntry(element: element, text: weight ?? []) }
+        return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, number: $0) }
     }
 
     /// The indexes that `LIMIT` leaves.
@@ -196,7 +189,7 @@ struct SortInto: WriteOperation {
         guard progress.phase > 0, let source: Collection = try rows.collection(of: sort.key) else {
             return try applyIfShort(&progress, to: &rows, in: context)
         }
-        return try SortSteps(sort, of: source, into: destination, in: context).proceed(&progress, on: &rows)
+        return try SortSteps(sort: sort, source: source, destination: destination, context: context).proceed(&progress, on: &rows)
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("sortstore")] }

@@ -68,6 +68,14 @@ package struct GroupRead: WriteOperation {
             for key in keys where try OpenGroup(group, at: key, in: rows) == nil { return .failed(.noGroup) }
             progress.numbers = [0, ids[0].milliseconds, ids[0].sequence]
         }
+        repeat {
+            if let outcome: Outcome = try deliverPage(&progress, on: &rows, in: context) { return outcome }
+        } while progress.room > 0
+        return nil
+    }
+
+    private func deliverPage(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        progress.room -= OpenGroup.pendingWork
         let (index, start): (Int, Int) = (progress.phase - 1, Int(clamping: progress.numbers[0]))
         guard var open: OpenGroup = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
         let after: StreamID = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
