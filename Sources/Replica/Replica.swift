@@ -412,7 +412,7 @@ final class Replica {
             updateLease()
             if !isFresh { retryLocked() }
         }
-        while let ballot = status.leads, steps.isWanted, steps.takeStep(under: ballot, isQuorumNear: isQuorumNear) {
+        if let ballot = status.leads, steps.isWanted, steps.takeStep(under: ballot, mayOverlap: !proposals.hasWork && !isQuorumNear) {
             proposeOwn(.step(workMax: limits.stepWorkMax))
         }
         if let ballot = status.leads, status.level >= .replicatedSettings {

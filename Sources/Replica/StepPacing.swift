@@ -10,10 +10,11 @@ struct StepPacing {
     private var ballot: Ballot?
     private var inFlightCount: Int = 0
 
-    /// Call it while a step is wanted. Returns true if the caller has to propose one.
-    mutating func takeStep(under ballot: Ballot, isQuorumNear: Bool) -> Bool {
+    /// Call it while a step is wanted. Returns true if the caller has to propose one. With `mayOverlap` the quorum is far, and
+    /// no proposal waits: steps must not pile up in the queue.
+    mutating func takeStep(under ballot: Ballot, mayOverlap: Bool) -> Bool {
         if self.ballot != ballot { (self.ballot, inFlightCount) = (ballot, 0) }
-        guard inFlightCount == 0 || inFlightCount < Self.farInFlightMax && !isQuorumNear else { return false }
+        guard inFlightCount == 0 || inFlightCount < Self.farInFlightMax && mayOverlap else { return false }
         inFlightCount += 1
         return true
     }
