@@ -120,10 +120,12 @@ private final class Leader: ProcedurePort {
         #expect(try #require(leader.answer(try elements(of: leader.find("list")))) != before)
     }
 
-    @Test func aScriptWaitsForALockedKeyOnlyForSomeTime() throws {
+    /// Other clients' writes wait behind it.
+    @Test func aScriptAmongCommandsWaitsForALockedKeyOnlyBriefly() throws {
         let leader = try Leader()
         var reply: ServiceReply?
-        let script = Procedure(requests: [[bytes("script")]], keys: [bytes("k")])
+        var script = Procedure(requests: [[bytes("script")]], keys: [bytes("k")])
+        script.position = .amongCommands
         leader.shard.server.execute(.mutation(.procedure(script)), isLocal: false) { reply = $0 }
         leader.settle()
         leader.shard.holdsReads = true
@@ -131,9 +133,9 @@ private final class Leader: ProcedurePort {
         leader.shard.server.completed(.pendingQueries(leader.shard.queries.suffix(1)))
         leader.shard.server.completed(.answers([.failed(.locked)]))
         leader.giveUp()
-        leader.shard.run(for: .milliseconds(2_000))
+        leader.shard.run(for: .milliseconds(200))
         #expect(reply == nil && leader.current == nil)
-        leader.shard.run(for: .milliseconds(1_000))
+        leader.shard.run(for: .milliseconds(100))
         if case .failed(.busy)? = reply {} else { Issue.record("the reply is \(String(describing: reply))") }
     }
 
