@@ -16,7 +16,7 @@ struct ThrottledWrites {
 
     /// Returns false if the write does not have to wait.
     mutating func hold(_ proposal: Proposal) -> Bool {
-        guard isActive, sessions.contains(proposal.session) || namesMovingKey(proposal) else { return false }
+        guard isActive, sessions.contains(proposal.session) || usesMovingKey(proposal) else { return false }
         sessions.insert(proposal.session)
         writes.append(proposal)
         return true
@@ -30,7 +30,8 @@ struct ThrottledWrites {
         return writes
     }
 
-    private func namesMovingKey(_ proposal: Proposal) -> Bool {
-        (try? SessionCommand(bytes: proposal.command)).map { concerns(Command.mutation($0.mutation).keys.all) } ?? false
+    private func usesMovingKey(_ proposal: Proposal) -> Bool {
+        guard let mutation: Mutation = try? SessionCommand(bytes: proposal.command).mutation else { return false }
+        return concerns(Command.mutation(mutation).keys.all) || mutation.locksWholeDatabase
     }
 }

@@ -78,8 +78,10 @@ struct Footprint: Sendable {
 
     func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
 
+    var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written) & ~Self.drafts != 0 }
+
     func uses(_ range: KeyBounds) -> Bool {
-        (wholeDatabases.read | wholeDatabases.written) & ~Self.drafts != 0 || writes.contains(where: range.contains)
+        usesWholeDatabase || writes.contains(where: range.contains)
             || reads.contains(where: range.contains)
     }
 
@@ -88,4 +90,9 @@ struct Footprint: Sendable {
 
     /// Whether it may change more than one key.
     var writesSeveral: Bool { writes.count > 1 || wholeDatabases.written != 0 }
+}
+
+extension Mutation {
+    /// Whether a split can't hand any keys over while this is deferred.
+    package var locksWholeDatabase: Bool { Footprint(.mutation(self)).usesWholeDatabase }
 }

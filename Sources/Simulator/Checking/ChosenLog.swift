@@ -68,6 +68,11 @@ package struct ChosenLog: Sendable {
         return replay.copyProblem
     }
 
+    mutating func movedKeys() -> [MovedKeys] {
+        try? replayKnown()
+        return replay.movedKeys
+    }
+
     private mutating func replayKnown() throws {
         while Int(replay.upTo.rawValue) < entries.count, let entry = entries[Int(replay.upTo.rawValue)] { try replay.apply(entry) }
     }

@@ -14,6 +14,12 @@ extension Simulation {
             var problems = calls.answers { node($0).life?.number == $1 }
             if let problem = chosen[ordinal].problem { problems.append(problem) }
             if let problem = chosen[ordinal].copyProblem() { problems.append(problem) }
+            let given: [MovedKeys] = chosen.indices.flatMap { chosen[$0].movedKeys() }.filter {
+                $0.receiver == cluster.shards[ordinal].id.rawValue
+            }
+            for copy in chosen[ordinal].movedKeys() where copy.receiver == nil {
+                problems += given.filter { $0.attempt == copy.attempt }.compactMap(copy.problem(asCopyOf:))
+            }
             problems += calls.effects(of: servers(ofShard: ordinal).flatMap { chosen[$0].effective() })
             problems += calls.localReads(
                 stalenessMax: cluster.settings.stalenessMax + (options.scenario?.unseenTime ?? .zero),

@@ -1,0 +1,46 @@
+import Commands
+import Rows
+import ShardState
+
+/// The keys of a split, as one of its two shards has them when they change hands. Both have to have the same, whether a client looks or not.
+struct MovedKeys: Sendable {
+    private struct Content: Equatable, Sendable {
+        let value: Bytes
+        let elements: [Element]
+        let expiresAt: UInt64?
+    }
+
+    /// Nil in the shard that gets them.
+    let receiver: UInt32?
+    let attempt: UInt64
+    private let time: UInt64
+    private var contents: [Key: Content] = [:]
+
+    /// Nil unless the command that `table` has just applied has handed keys over, or has begun to serve them.
+    init?(after mutation: Mutation, in table: ReferenceTable, before: KeyTransfers) {
+        switch mutation {
+        case .transfer(.handOver(let shard, let number)): (receiver, attempt) = (shard, number)
+        case .transfer(.open(let number, _, _)): (receiver, attempt) = (nil, number)
+        default: return nil
+        }
+        guard let transfer: KeyTransfer = table.machine.transfers[receiver], transfer.stage != before[receiver]?.stage else { return nil }
+        time = table.rows.time
+        for row in table.rows.rows where transfer.keys.contains(row.key) {
+            // A collection has another number in each shard.
+            let collection: Collection? = row.kind.flatMap { Collection(kind: $0, bytes: row.value) }
+            let all: ElementRange = ElementRange(from: [0], to: [255])
+            contents[row.key] = Content(
+                value: collection.map { Array("\($0.kind) \($0.count) \($0.details)".utf8) } ?? row.value,
+                elements: collection.map { table.rows.elements(in: all, of: $0.id, limit: .max) } ?? [], expiresAt: row.expiresAt)
+        }
+    }
+
+    /// Keys that have expired meanwhile need not be copied.
+    func problem(asCopyOf source: MovedKeys) -> String? {
+        let keys: [Key] = Set(contents.keys).union(source.contents.keys).sorted { $0.precedes($1) }
+        let wrong: Key? = keys.first { key in
+            contents[key] != source.contents[key] && !isDue((source.contents[key] ?? contents[key])?.expiresAt, at: time)
+        }
+        return wrong.map { "splits: the new shard begins to serve \(String(decoding: $0, as: UTF8.self)) with other contents than it had" }
+    }
+}
