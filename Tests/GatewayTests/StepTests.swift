@@ -170,20 +170,21 @@ import Testing
         #expect(shard.outcomes[slot] == .items([]))
     }
 
-    /// Its progress is one row of the table, whatever the weights are.
-    @Test func aSortKeepsNoElementsInItsProgress() throws {
+    /// Its progress is one row of the table, whatever its elements name.
+    @Test(arguments: ["ALPHA GET w*", "ALPHA BY w*"]) func aSortWritesABoundedPartInEachStep(options: String) throws {
         let client = try TestClient()
         var (shard, slot): (Shard, UInt64) = (Shard(workMax: nil), 1)
         try shard.apply(.openSession(timeToLive: .max), slot: slot)
         let lines = "RPUSH l " + String(repeating: "a ", count: 50) + ";SET wa " + String(repeating: "x", count: 20_000)
-        for case .mutation(let mutation) in try commands(lines + ";SORT l BY w* ALPHA STORE d", client) {
+        for case .mutation(let mutation) in try commands(lines + ";SORT l \(options) STORE d", client) {
             (slot, shard.workMax) = (slot + 1, slot == 3 ? 100 : nil)
             try shard.apply(mutation, slot: slot)
         }
+        var size: Int { shard.rows.allElements.reduce(0) { $0 + $1.element.subkey.count + $1.element.value.count } }
         for step in slot + 1..<200 where !shard.machine.deferred.isIdle {
-            let before = shard.rows.allElements.count
+            let before = size
             try shard.apply(.step(workMax: 100), slot: step)
-            #expect(shard.recordBytes < 25_000 && shard.rows.allElements.count <= before + 3)
+            #expect(shard.recordBytes < 1_000 && size <= min(before + 65_000, options.contains("BY") ? 2_000 : .max))
         }
         #expect(shard.outcomes[slot] == .integer(50) && shard.rows.allElements.count == 100)
     }

@@ -12,6 +12,16 @@ struct SortSteps {
 
     private static let tag: UInt8 = 2
 
+    /// With a longer weight or element the sort takes one step. Many elements may share one weight, and its copies could fill the disk.
+    private static let entryBytesMax: Int = 1024
+
+    /// What has become of one element.
+    private enum Effect {
+        case wrote(byteCount: Int)
+        case failed(CommandFailure)
+        case entryTooLong
+    }
+
     private var isSorted: Bool { sort.reorders(source.kind) || source.kind == .sortedSet }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Outcome? {
@@ -21,15 +31,16 @@ struct SortSteps {
         let (page, isLast): ([Element], Bool) = try nextPage(&progress, of: list.header, rows)
         var byteCount: Int = 0
         for element in page {
-            let result: Result<Int, CommandFailure> =
+            let result: Effect =
                 try isFirstPhase ? add(element, to: &list, progress, &rows) : push(element, to: &list, &progress, &rows)
             switch result {
-            case .success(let written): (byteCount, progress.count) = (byteCount + written, progress.count + 1)
-            case .failure(let failure):
-                // The count decides whether the elements are deleted at once.
-                list.header.count += source.count
-                rows.removeElements(of: list.header)
+            case .wrote(let written): (byteCount, progress.count) = (byteCount + written, progress.count + 1)
+            case .failed(let failure):
+                drop(list, from: &rows)
                 return .failed(failure)
+            case .entryTooLong:
+                drop(list, from: &rows)
+                return try SortInto(destination: destination, sort: sort).apply(to: &rows, in: context)
             }
             // Other keys may be much longer than the elements that name them.
             guard byteCount <= bytesMax else {
@@ -44,6 +55,13 @@ struct SortSteps {
         return .count(list.header.count)
     }
 
+    private func drop(_ list: OpenCollection, from rows: inout some Rows) {
+        var draft: Collection = list.header
+        // The count decides whether the elements are deleted at once.
+        draft.count += source.count
+        rows.removeElements(of: draft)
+    }
+
     private func nextPage(_ progress: inout WriteProgress, of list: Collection, _ rows: some ReadableRows) throws -> ([Element], Bool) {
         if progress.phase == 1 {
             let range: ElementRange = source.kind == .list ? ListPositions.all : MemberSubkey.all
@@ -55,27 +73,26 @@ struct SortSteps {
             of: range, list, in: rows, work: 2 * Work.write + sort.resultPatterns.count * (2 * Work.lookUp + Work.write))
     }
 
-    /// Returns the bytes that it has written.
     private func add(_ found: Element, to list: inout OpenCollection, _ progress: WriteProgress, _ rows: inout some Rows) throws
-        -> Result<Int, CommandFailure>
+        -> Effect
     {
         let element: Bytes = source.kind == .list ? found.value : MemberSubkey.member(found.subkey)
         // A sorted set is read by its members, so it has to be sorted even to keep its order.
         let entry: SortEntry? =
             sort.isUnsorted && source.kind == .sortedSet
             ? SortEntry(element: element, number: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)
-        guard let entry else { return .failure(.scoresNotNumbers) }
+        guard let entry else { return .failed(.scoresNotNumbers) }
+        guard !isSorted || entry.text.count + element.count <= Self.entryBytesMax else { return .entryTooLong }
         let subkey: Bytes = [Self.tag] + (isSorted ? entry.orderedBytes : []) + Bytes(ordered: UInt64(progress.count))
         try list.put(element, at: subkey, insteadOf: nil, in: &rows)
-        return .success(subkey.count + element.count)
+        return .wrote(byteCount: subkey.count + element.count)
     }
 
-    /// The same.
     private func push(_ sorted: Element, to list: inout OpenCollection, _ progress: inout WriteProgress, _ rows: inout some Rows) throws
-        -> Result<Int, CommandFailure>
+        -> Effect
     {
         try list.remove(sorted, from: &rows)
-        guard sort.kept(of: Int(clamping: source.count)).contains(progress.count) else { return .success(0) }
+        guard sort.kept(of: Int(clamping: source.count)).contains(progress.count) else { return .wrote(byteCount: 0) }
         let before: Int = Int(clamping: progress.numbers.first ?? 0)
         var (results, byteCount): ([Bytes], Int) = ([], before)
         let fits: Bool = try sort.forEachResult(of: sorted.value, in: rows, context) { result in
@@ -83,9 +100,9 @@ struct SortSteps {
             byteCount += BoundedAnswer.byteCount(of: result?.count ?? 0)
             return sort.resultPatterns.isEmpty || byteCount <= Outcome.bytesMax
         }
-        guard fits else { return .failure(.answersTooLarge) }
+        guard fits else { return .failed(.answersTooLarge) }
         for result in results { try list.push(result, at: .right, in: &rows) }
         progress.numbers = [UInt64(byteCount)]
-        return .success(byteCount - before)
+        return .wrote(byteCount: byteCount - before)
     }
 }
