@@ -30,6 +30,8 @@ final class ShardClient {
 
     private var session: SessionID?
     private var isOpen = false
+    /// If not, an idle session expires, and the next write opens another one.
+    var isKeptAlive: Bool = true
     private var writes = PendingRing<PendingWrite>()
     /// The first write that this run has not sent yet, and the write sent before it (0 if there is none).
     private var runNext: UInt64 = 1
@@ -83,6 +85,7 @@ final class ShardClient {
     var writeCount: Int { writes.count + deferred.count }
     var queryCount: Int { queries.openCount + lockedQueries.all.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
+    private var keepAliveAt: Instant { isKeptAlive && isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
 
     // MARK: Commands
 
@@ -404,8 +407,7 @@ final class ShardClient {
         var deadline = min(retryAt ?? .distantFuture, firstExpiry, deferred.deadline, lockedQueries.until)
         // Includes only what `tick` acts on: a deadline that stays in the past would wake the event loop endlessly.
         if retryAt == nil { deadline = min(deadline, overdueAt) }
-        if isOpen, writes.isEmpty { deadline = min(deadline, lastSentAt + keepAliveInterval) }
-        return deadline
+        return min(deadline, keepAliveAt)
     }
 
     /// When the answer to the oldest write or query that was sent is overdue.
@@ -455,7 +457,7 @@ final class ShardClient {
             if isNotMember { leader = nextPeer }
             resendAll()
         }
-        if isOpen, writes.isEmpty, now >= lastSentAt + keepAliveInterval {
+        if now >= keepAliveAt {
             _ = writes.append(PendingWrite(mutation: .keepSession, deadline: .distantFuture, completion: nil))
             sendRun()
         }

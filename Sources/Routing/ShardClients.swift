@@ -37,7 +37,10 @@ package final class ShardClients: ClientPort {
         switch command {
         case .mutation(.procedure(let procedure)) where procedure.position != .amongCommands:
             client(&forProcedures).write(.procedure(procedure), completion: completion)
-        case .mutation(.transfer(let transfer)): client(&forTransfers).write(.transfer(transfer), completion: completion)
+        case .mutation(.transfer(let transfer)):
+            let client: ShardClient = client(&forTransfers)
+            client.isKeptAlive = false
+            client.write(.transfer(transfer), completion: completion)
         case .mutation(let mutation): main.write(mutation, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)
