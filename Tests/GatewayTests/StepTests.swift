@@ -189,6 +189,19 @@ import Testing
         #expect(shard.outcomes[slot] == .integer(50) && shard.rows.allElements.count == 100)
     }
 
+    @Test(arguments: [nil, 60] as [UInt16?]) func aKeyKeepsItsTTLWhenNewFieldsReplaceExpiredOnes(workMax: UInt16?) throws {
+        let client = try TestClient()
+        var (shard, slot): (Shard, UInt64) = (Shard(workMax: workMax), 1)
+        try shard.apply(.openSession(timeToLive: .max), slot: slot)
+        let lines = "HSET h a 1;PEXPIREAT h 9000;HPEXPIRE h 1 FIELDS 1 a;HSETEX h FNX FIELDS 4 a 1 b 1 c 1 d 1"
+        for case .mutation(let mutation) in try commands(lines, client) {
+            slot += 1
+            try shard.apply(mutation, slot: slot)
+        }
+        for step in slot + 1..<50 { try shard.apply(.step(workMax: 60), slot: step) }
+        #expect(shard.outcomes[slot] == .integer(1) && shard.rows.state(of: Array("h".utf8))?.expiresAt == 9000)
+    }
+
     @Test(arguments: 1...12 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)

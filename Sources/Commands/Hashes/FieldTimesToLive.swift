@@ -190,6 +190,11 @@ struct HashSetWithTTL: WriteOperation {
         return .integer(holds ? 1 : 0)
     }
 
+    private func conditionsHold(afterExpiryIn rows: some ReadableRows) throws -> Bool {
+        var staged: StagedRows = StagedRows(over: rows)
+        return try conditionsHold(for: staged.openHash(key).header, in: staged)
+    }
+
     private func conditionsHold(for hash: Collection, in rows: some ReadableRows) throws -> Bool {
         try keyCondition.holds(for: [hash]) { $0.count > 0 }
             && condition.holds(for: fieldsAndValues.inPairs) { try rows.member($0.0, of: hash) != nil }
@@ -291,10 +296,8 @@ extension HashSetWithTTL: SlicedWrite {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let always: HashSetWithTTL = HashSetWithTTL(key: key, timeToLive: timeToLive, fieldsAndValues: fieldsAndValues)
         return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
-            let hash: OpenCollection = try rows.openHash(key)
-            let holds: Bool = try slice.conditionsHold(for: hash.header, in: rows)
-            try hash.finish(in: &rows, slot: context.slot)
-            return holds ? nil : .integer(0)
+            // The due fields stay for now. If they are the last ones, the key would lose its TTL with them.
+            try slice.conditionsHold(afterExpiryIn: rows) ? nil : slice.apply(to: &rows, in: context)
         }
     }
 }
