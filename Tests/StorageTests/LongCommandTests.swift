@@ -57,6 +57,18 @@ import Testing
         replica.close()
     }
 
+    @Test(arguments: ["MGET", "EXISTS"]) func aReadOfManyKeysLeavesTheTablesThread(command: String) throws {
+        var replicas = Replicas()
+        replicas.limits.readWorkMax = 10
+        let recorder = Recorder()
+        let replica = try replicas.open(recorder)
+        replica.table.read([.request(command + " a b c")])
+        #expect(recorder.lastAnswer != .failed(.takesLong))
+        replica.table.read([.request(command + " ?", (0..<40).map { bytes("key\($0)") })])
+        #expect(recorder.lastAnswer == .failed(.takesLong) && recorder.seen.longAnswers.count == 1)
+        replica.close()
+    }
+
     @Test func longValuesGoWithTheirElements() throws {
         let (replicas, recorder) = (Replicas(), Recorder())
         let replica = try replicas.open(recorder)

@@ -2,7 +2,7 @@ import ArgumentParser
 
 /// What `LargeScenario` does with a key of one type, in this order. The key is `a:one`, and results go to `a:other`.
 struct LargeKey {
-    enum Kind: String, CaseIterable, ExpressibleByArgument { case list, set, zset, hash, stream, string }
+    enum Kind: String, CaseIterable, ExpressibleByArgument { case list, set, zset, geo, hash, stream, string }
 
     enum Action {
         /// The commands that add a range of the elements.
@@ -62,7 +62,9 @@ struct LargeKey {
             send("ZINTER 2 one other", count), send("ZUNIONSTORE other 2 one other", count), send("ZINTERSTORE other 2 one other", count),
             send("ZREMRANGEBYSCORE one 0 (\(half)", half), send("ZDIFFSTORE other 2 other one", half),
             send("ZRANGESTORE other one 0 -1", count - half), send("ZREMRANGEBYRANK one 1 \(quarter)", quarter),
-            send("ZPOPMIN other \(quarter)", 2 * quarter), send("DEL one other", 2),
+            send("ZPOPMIN other \(quarter)", 2 * quarter),
+        ]
+        let geo: [Step] = [
             fill("GEOADD") {
                 [["GEOADD", "a:one"] + $0.flatMap { ["\(Double($0 % 1000) / 100)", "\(Double($0 / 1000) / 100)", element($0)] }]
             },
@@ -78,13 +80,15 @@ struct LargeKey {
             send("DEL one other", 2),
         ]
         let stream: [Step] = [
-            fill("XADD") { $0.map { ["XADD", "a:one", "\($0 + 1)", "f", element($0)] } }, send("XRANGE one - +", count),
-            send("XGROUP CREATE one g 0"), send("XREADGROUP GROUP g c COUNT \(half) STREAMS one >", 1), send("XPENDING one g", 4),
+            fill("XADD") { $0.map { ["XADD", "a:one", "\($0 + 1)", "f", element($0)] } },
+            // All entries of the largest size would exceed the limit of an answer.
+            send("XRANGE one - + COUNT \(half)", half),
+            send("XGROUP CREATE one g 0"), send("XREADGROUP GROUP g c COUNT \(quarter) STREAMS one >", 1), send("XPENDING one g", 4),
         ]
-        let firstIDs: [String] = (0..<quarter).map { "\($0 + 1)" }
+        let firstIDs: [String] = (0..<quarter / 2).map { "\($0 + 1)" }
         let streamOperations: [Step] = [
-            send("XREADGROUP GROUP g c STREAMS one 0", 1), send("XCLAIM one g c 0", quarter, then: firstIDs),
-            send("XACK one g", quarter, then: firstIDs), send("XGROUP DELCONSUMER one g c", half - quarter),
+            send("XREADGROUP GROUP g c STREAMS one 0", 1), send("XCLAIM one g c 0", firstIDs.count, then: firstIDs),
+            send("XACK one g", firstIDs.count, then: firstIDs), send("XGROUP DELCONSUMER one g c", quarter - firstIDs.count),
             send("XGROUP DESTROY other g", 1), send("XTRIM one MAXLEN 0", count),
         ]
         let strings: [Step] = [
@@ -98,7 +102,7 @@ struct LargeKey {
             LargeKey(type: .list, steps: list + copies + [send("LTRIM one \(half) -1"), send("LPOP other \(half)", half)]),
             LargeKey(type: .set, steps: set + copies + setOperations),
             LargeKey(type: .zset, steps: sortedSet + copies + sortedSetOperations),
-            LargeKey(type: .hash, steps: hash + copies + hashOperations),
+            LargeKey(type: .geo, steps: geo), LargeKey(type: .hash, steps: hash + copies + hashOperations),
             LargeKey(type: .stream, steps: stream + copies + streamOperations), LargeKey(type: .string, steps: strings),
         ]
     }

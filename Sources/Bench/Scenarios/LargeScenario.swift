@@ -12,7 +12,7 @@ struct LargeScenario {
     func run(types: [LargeKey.Kind]) throws -> Rows {
         var driver: DecreeDriver = driver
         // It limits the time of a read.
-        driver.settings = "request-timeout: 60s\n"
+        driver.settings = "request-timeout: 300s\n"
         return try LargeKey.all(count: count).filter { types.contains($0.type) }.flatMap { key -> Rows in
             let cluster: Cluster = try testbed.start(driver)
             defer { cluster.kill(cluster.nodes) }

@@ -178,13 +178,16 @@ struct OverlaidRows: Rows {
     }
 
     func value(of key: [UInt8]) throws -> [UInt8]? {
-        guard let row = existing(try wholeRow(of: HashedKey(key))) else { return nil }
+        let key: HashedKey = HashedKey(key)
+        let known: HeldRow?? = held(key)
+        if known == nil { try effort.read(Work.lookUp) }
+        guard let row = existing(try known ?? wholeRow(of: key)) else { return nil }
         guard row.kind == nil else { throw WrongKind() }
         return row.value
     }
 
+    /// For a key that memory does not know.
     private func wholeRow(of key: HashedKey) throws(SQLiteError) -> HeldRow? {
-        if let row = held(key) { return row }
         let row = memory.hidesFile ? nil : try stored.opened().wholeRow(of: key.bytes)
         cache.put(row, at: key)
         return row
@@ -217,6 +220,7 @@ struct OverlaidRows: Rows {
     func state(of key: [UInt8]) throws -> KeyState? {
         let key = HashedKey(key)
         if let row = held(key) { return existing(row)?.state }
+        try effort.read(Work.lookUp)
         guard let row = try storedRow(of: key), !isDue(row.keyExpiresAt, at: memory.time) else { return nil }
         return KeyState(modifiedSlot: row.modifiedSlot, expiresAt: row.keyExpiresAt, kind: row.kind)
     }
