@@ -103,7 +103,9 @@ struct LargeKey {
             LargeKey(type: .set, steps: set + copies + setOperations),
             LargeKey(type: .zset, steps: sortedSet + copies + sortedSetOperations),
             LargeKey(type: .geo, steps: geo), LargeKey(type: .hash, steps: hash + copies + hashOperations),
-            LargeKey(type: .stream, steps: stream + copies + streamOperations), LargeKey(type: .string, steps: strings),
+            // `DUMP` refuses a stream of the largest size, whose answer would exceed the limit.
+            LargeKey(type: .stream, steps: stream + copies.suffix(count > 500_000 ? 1 : 3) + streamOperations),
+            LargeKey(type: .string, steps: strings),
         ]
     }
 }
