@@ -90,7 +90,7 @@ let package = Package(
             "Gateway",
             [
                 "Scripting", "Hashing", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "Rows", "Commands", "ShardState",
-                "Sharding", "Sockets", "Encryption",
+                "Sharding", "Sockets", "Encryption", "RDB",
                 collections,
                 crypto,
                 nioCore, nioPosix,
@@ -103,13 +103,14 @@ let package = Package(
             [
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage", "Sockets",
                 "Transport", "Gateway",
-                "Encryption", "Processes", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops", "ClusterFile", "Scripting",
+                "Encryption", "Processes", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops", "ClusterFile", "Scripting", "RESP",
                 nioCore, nioPosix, logging,
             ]),
         library(
             "Operator",
             [
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
+                "RDB", "Hashing", "Gateway",
                 nioCore, nioPosix, nioSSL,
             ]),
         // The only target with a public interface.
@@ -117,7 +118,8 @@ let package = Package(
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
         .systemLibrary(name: "CEpoll"),
         library("Bench", ["Randomness", "Processes", "RESP", "CEpoll", collections, arguments]),
-        .executableTarget(name: "DecreeCLI", dependencies: ["ClusterFile", "Node", "Operator", "Bench", arguments], swiftSettings: strict),
+        .executableTarget(
+            name: "DecreeCLI", dependencies: ["ClusterFile", "Node", "Operator", "RDB", "Bench", arguments], swiftSettings: strict),
         library("Linearizability"),
         library("Fuzzing", ["Randomness"]),
         library("FaultVFS", ["Randomness", "CSQLite"]),

@@ -8,6 +8,7 @@ enum { compiledMax = 1000 };
 
 static int performRun(lua_State *lua);
 static int describeError(lua_State *lua);
+static void forgetLoaded(lua_State *lua);
 
 static void *allocate(void *owner, void *block, size_t oldSize, size_t newSize) {
     ScriptMachine *machine = owner;
@@ -20,6 +21,10 @@ static void *allocate(void *owner, void *block, size_t oldSize, size_t newSize) 
     if (newSize > oldSize) countAllocation(machine, oldSize, newSize);
     void *moved = block ? realloc(block, newSize) : malloc(newSize);
     if (moved) machine->memory = machine->memory - oldSize + newSize;
+    if (machine->countsAllocations && !machine->wantsCollection && machine->memory > machine->memoryOfNextCollection) {
+        machine->wantsCollection = 1;
+        enterThread(machine, machine->running);
+    }
     return moved;
 }
 
@@ -69,6 +74,7 @@ static int openAll(lua_State *lua) {
     chargeLibrary(lua);
     openControl(lua);
     openPatterns(lua);
+    openRandom(lua);
     openSandbox(lua);
     // Lua's parser lets its collector take the name of what it reads, unless somebody else holds the same string.
     lua_newtable(lua);
@@ -80,6 +86,7 @@ static int openAll(lua_State *lua) {
 
     lua_newtable(lua);
     lua_rawseti(lua, LUA_REGISTRYINDEX, compiledKey);
+    forgetLoaded(lua);
     // This makes Lua's buffer for `..`, which the first script would otherwise be charged for.
     lua_pushliteral(lua, "a");
     lua_pushliteral(lua, "b");
@@ -224,6 +231,31 @@ static int loadLibrary(lua_State *lua, ScriptMachine *machine) {
     return 0;
 }
 
+/// A library's variables last from one call to the next. It is taken out meanwhile, so a call that is stopped leaves nothing half done.
+/// Returns true if the library's functions are the registered ones now, and pops its compiled source then.
+static int takeLoaded(lua_State *lua, const Run *run) {
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, librariesKey);
+    lua_getfield(lua, -1, run->name);
+    int isLoaded = run->kind == functionCall && lua_istable(lua, -1);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, functionsKey);
+    lua_pushnil(lua);
+    lua_setfield(lua, -2, run->name);
+    lua_pop(lua, isLoaded ? 2 : 1);
+    return isLoaded;
+}
+
+static void keepLoaded(lua_State *lua, const Run *run) {
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, librariesKey);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, functionsKey);
+    lua_setfield(lua, -2, run->name);
+    lua_pop(lua, 1);
+}
+
+static void forgetLoaded(lua_State *lua) {
+    lua_newtable(lua);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, librariesKey);
+}
+
 static int performRun(lua_State *lua) {
     const Run *run = lua_touserdata(lua, 1);
     ScriptMachine *machine = machineOf(lua);
@@ -234,8 +266,9 @@ static int performRun(lua_State *lua) {
     pushEnvironment(lua, run);
     lua_setfenv(lua, -2);
     int argumentCount = 0;
+    int keepsLibrary = run->kind == functionCall;
     if (isOfLibrary(run)) {
-        if (!loadLibrary(lua, machine)) return 0;
+        if (!takeLoaded(lua, run) && !loadLibrary(lua, machine)) return 0;
         if (run->kind == library) {
             writeFunctions(lua, machine);
             return 0;
@@ -255,6 +288,7 @@ static int performRun(lua_State *lua) {
     enterThread(machine, lua);
     if (machine->isStopped) return 0;
     if (status == LUA_ERRMEM) return luaL_error(lua, "not enough memory");
+    if (keepsLibrary) keepLoaded(lua, run);
     if (status == 0) {
         writeReply(lua, machine);
     } else {
@@ -278,6 +312,11 @@ static int collectAfterRun(lua_State *lua) {
     lua_rawseti(lua, LUA_REGISTRYINDEX, functionsKey);
     // This also restarts a collector that the script has stopped.
     lua_gc(lua, LUA_GCCOLLECT, 0);
+    // What libraries keep must not take the memory of other scripts, nor hold long strings.
+    if (machine->hasLargeBlock || machine->memory > machine->memoryMax / 16) {
+        forgetLoaded(lua);
+        lua_gc(lua, LUA_GCCOLLECT, 0);
+    }
     machine->hasTouchedCollector = 0;
     machine->memoryAfterCollection = machine->memory;
     return 0;

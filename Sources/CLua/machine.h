@@ -5,6 +5,7 @@
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lua.h>
 #include <lua5.1/lualib.h>
+#include <stdint.h>
 
 struct ScriptMachine {
     lua_State *lua;
@@ -29,12 +30,17 @@ struct ScriptMachine {
     int hasLargeBlock;
     int hasTouchedCollector;
     size_t memoryAfterCollection;
+    /// Lua does not collect when the allocator refuses. So at this much memory the next instruction does.
+    size_t memoryOfNextCollection;
+    int wantsCollection;
+    /// The state of `math.random` since this run's `math.randomseed`, with the bit `seededBit`. It is 0 before.
+    uint64_t random;
 };
 
 /// Keys in Lua's registry. Addresses as keys would make the collector's order differ between processes.
 enum {
     performKey = 1, describeErrorKey, compiledKey, chunkNamesKey, readOnlyKey, environmentKey, scriptEnvironmentKey, scriptGlobalsKey,
-    libraryEnvironmentKey, functionsKey, callKey, protectedCallKey,
+    libraryEnvironmentKey, functionsKey, callKey, protectedCallKey, librariesKey,
 };
 
 ScriptMachine *machineOf(lua_State *lua);
@@ -68,6 +74,7 @@ int callOriginal(lua_State *lua);
 void chargeLibrary(lua_State *lua);
 void openControl(lua_State *lua);
 void openPatterns(lua_State *lua);
+void openRandom(lua_State *lua);
 
 /// What scripts get instead of some of Lua's own functions, so that nothing of one script is left for the next.
 void openSandbox(lua_State *lua);
@@ -96,6 +103,8 @@ int pushFunction(lua_State *lua, const char *name);
 void writeFunctions(lua_State *lua, ScriptMachine *machine);
 /// Writes at most 20 bytes, which end before `end`. Returns their start.
 char *formatInteger(char *end, long long number);
+/// With as few digits as give the same number again. Returns their count.
+size_t formatDouble(char text[32], double number);
 void writeHeader(ScriptMachine *machine, char type, long long number);
 void writeBulk(ScriptMachine *machine, const char *text, size_t count);
 

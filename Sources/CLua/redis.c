@@ -1,6 +1,5 @@
 #include "machine.h"
 #include <math.h>
-#include <stdio.h>
 #include <string.h>
 
 /// The table `redis`, through which scripts reach the store.
@@ -20,14 +19,14 @@ typedef struct {
     char digits[inlineArgumentsMax][32];
 } InlineArguments;
 
-/// Lua itself would write fewer digits.
+/// A whole number gets no exponent. Of any other, Lua itself would drop digits.
 static ScriptBytes formatNumber(lua_State *lua, char digits[32], double number) {
-    if (fabs(number) < 1e15 && number == (double)(long long)number && (number != 0 || !signbit(number))) {
+    if (fabs(number) <= 0x1p62 && number == (double)(long long)number) {
         const char *start = formatInteger(digits + 32, (long long)number);
         return (ScriptBytes){start, (size_t)(digits + 32 - start)};
     }
     charge(lua, numberTextSteps);
-    return (ScriptBytes){digits, (size_t)snprintf(digits, 32, "%.17g", number)};
+    return (ScriptBytes){digits, formatDouble(digits, number)};
 }
 
 /// The arguments as bytes, in `room` or in memory that Lua frees. Null if one is neither a string nor a number.

@@ -216,11 +216,20 @@ static void writeFields(lua_State *lua, ScriptMachine *machine, int depth, int h
     }
 }
 
+size_t formatDouble(char text[32], double number) {
+    int count = 0;
+    for (int precision = 15; precision <= 17; precision++) {
+        count = snprintf(text, 32, "%.*g", precision, number);
+        if (strtod(text, NULL) == number) break;
+    }
+    return (size_t)count;
+}
+
 static void writeDouble(ScriptMachine *machine, double number) {
-    char text[64];
+    char text[32];
     addSteps(machine, numberTextSteps);
-    int count = snprintf(text, sizeof text, "%.17g", number);
-    if (isNewer(machine)) writeLine(machine, ',', text, (size_t)count); else writeBulk(machine, text, (size_t)count);
+    size_t count = formatDouble(text, number);
+    if (isNewer(machine)) writeLine(machine, ',', text, count); else writeBulk(machine, text, count);
 }
 
 static void writeTable(lua_State *lua, ScriptMachine *machine, int depth) {
@@ -304,6 +313,7 @@ static void writeValue(lua_State *lua, ScriptMachine *machine, int depth) {
     case LUA_TBOOLEAN:
         if (isNewer(machine) && machine->scriptVersion >= 3) writeBytes(machine, lua_toboolean(lua, -1) ? "#t\r\n" : "#f\r\n", 4);
         else if (lua_toboolean(lua, -1)) writeBytes(machine, ":1\r\n", 4);
+        else if (machine->scriptVersion >= 3) writeBytes(machine, ":0\r\n", 4);
         else writeNull(machine);
         break;
     case LUA_TTABLE: writeTable(lua, machine, depth); break;

@@ -50,6 +50,17 @@ static int rawSet(lua_State *lua) {
     return 1;
 }
 
+/// A view is empty, and stands for the table behind it.
+static int rawGet(lua_State *lua) {
+    luaL_checktype(lua, 1, LUA_TTABLE);
+    luaL_checkany(lua, 2);
+    lua_settop(lua, 2);
+    if (isProtected(lua, 1) && luaL_getmetafield(lua, 1, "__index") && lua_istable(lua, -1)) lua_replace(lua, 1);
+    lua_settop(lua, 2);
+    lua_rawget(lua, 1);
+    return 1;
+}
+
 /// Replaces the table on top of the stack by a read-only view of it. The view itself is empty, so that every assignment is refused.
 static void makeView(lua_State *lua) {
     lua_newtable(lua);
@@ -216,6 +227,7 @@ static int unpackTable(lua_State *lua) {
 void openSandbox(lua_State *lua) {
     lua_register(lua, "setmetatable", setMetatable);
     lua_register(lua, "rawset", rawSet);
+    lua_register(lua, "rawget", rawGet);
     lua_register(lua, "loadstring", loadString);
     lua_register(lua, "load", loadPieces);
     lua_register(lua, "unpack", unpackTable);

@@ -17,7 +17,7 @@ void enterThread(ScriptMachine *machine, lua_State *thread) {
     machine->running = thread;
     size_t period = machine->stepsBetweenChecks < hookPeriodMax ? machine->stepsBetweenChecks : hookPeriodMax;
     // A script that catches the error gets it again at its next instruction.
-    if (machine->isStopped) period = 1;
+    if (machine->isStopped || machine->wantsCollection) period = 1;
     if (lua_gethookcount(thread) != (int)period) lua_sethook(thread, countInstructions, LUA_MASKCOUNT, (int)period);
 }
 
@@ -51,6 +51,13 @@ void chargeConversion(lua_State *lua, int index) { charge(lua, 1 + (lua_type(lua
 static void countInstructions(lua_State *lua, lua_Debug *place) {
     (void)place;
     charge(lua, (size_t)lua_gethookcount(lua));
+    ScriptMachine *machine = machineOf(lua);
+    if (!machine->wantsCollection) return;
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+    machine->memoryOfNextCollection = machine->memory + (machine->memoryMax - machine->memory) / 2 + machine->memoryMax / 64;
+    machine->wantsCollection = 0;
+    machine->hasTouchedCollector = 1;
+    enterThread(machine, lua);
 }
 
 void beginCounting(ScriptMachine *machine) {
@@ -58,6 +65,9 @@ void beginCounting(ScriptMachine *machine) {
     machine->steps = 0;
     machine->stepsBetweenChecks = stepsBetweenChecksMax;
     machine->hasLargeBlock = 0;
+    machine->wantsCollection = 0;
+    machine->memoryOfNextCollection = machine->memoryMax / 4 * 3;
+    machine->random = 0;
     machine->running = machine->lua;
     lua_sethook(machine->lua, countInstructions, LUA_MASKCOUNT, hookPeriodMax);
 }

@@ -20,11 +20,13 @@ package struct OutputFile: ~Copyable {
         unlink(partPath)
     }
 
-    package borrowing func write(_ bytes: [UInt8]) throws(ExitFailure) {
+    package borrowing func write(_ bytes: [UInt8]) throws(ExitFailure) { try Self.write(bytes, to: descriptor, named: partPath) }
+
+    package static func write(_ bytes: [UInt8], to descriptor: Int32, named path: String) throws(ExitFailure) {
         var written = 0
         while written < bytes.count {
             let count = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress.map { $0 + written }, bytes.count - written) }
-            guard count > 0 else { throw Self.failure("write", partPath) }
+            guard count > 0 else { throw failure("write", path) }
             written += count
         }
     }

@@ -5,12 +5,13 @@ import Operator
 
 /// How a command reaches a running cluster.
 struct Connection: ParsableArguments {
-    @Option(help: ArgumentHelp("The client address of any node.", valueName: "host:port"))
-    var endpoint = "127.0.0.1:7001"
+    @Option(
+        help: ArgumentHelp("The client address of any node. By default 127.0.0.1:7001, or else 127.0.0.1:6379.", valueName: "host:port"))
+    var endpoint: String?
 
     @OptionGroup var login: Login
 
-    var access: NodeAccess { get throws(ExitFailure) { try login.access(endpoint: endpoint) } }
+    var access: NodeAccess { get throws(ExitFailure) { try login.access(endpoint: endpoint ?? SingleNode.usualEndpoint) } }
 }
 
 /// The credentials of a command.

@@ -1,18 +1,25 @@
 import ArgumentParser
+import Foundation
 import Node
 import Operator
 
 struct Serve: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Run one node in the foreground, until SIGTERM or SIGINT.")
+    static let configuration = CommandConfiguration(
+        abstract: "Run one node in the foreground, until SIGTERM or SIGINT.",
+        discussion:
+            "Without options: a cluster of one node on 127.0.0.1:6379, with its data in ./decree-data. decree apply can add nodes later.")
 
-    @Option(help: "The cluster file, the same on every node. With --join, by default cluster.yaml in the directory.", completion: .file())
+    @Option(help: "The cluster file, the same on every node. By default cluster.yaml in the directory.", completion: .file())
     var config: String?
 
     @Option(help: "The name of this node in the cluster file.")
-    var node: String
+    var node: String?
 
     @Option(help: "The directory that holds this node's replicas; made where there is none.", completion: .directory)
-    var data: String
+    var data: String?
+
+    @Option(help: "The client port of a new cluster of one node; by default 6379.")
+    var port: Int?
 
     @Option(help: ArgumentHelp("Take the cluster file from the node at this client address.", valueName: "host:port"))
     var join: String?
@@ -33,10 +40,22 @@ struct Serve: AsyncParsableCommand {
     var logLevel = LogSettings.Level.notice
 
     func validate() throws {
-        if config == nil, join == nil { throw ValidationError("Missing expected argument '--config <config>'") }
+        let portMax: Int = 65_535 - SingleNode.peerPortDistance
+        guard 1...portMax ~= port ?? 1 else {
+            throw ValidationError("--port goes from 1 to \(portMax), so that the peer port above it exists")
+        }
+        guard config != nil || join != nil else { return }
+        if port != nil { throw ValidationError("--port does not go with a cluster file, which has the ports") }
+        if node == nil { throw ValidationError("Missing expected argument '--node <node>'") }
+        if data == nil { throw ValidationError("Missing expected argument '--data <data>'") }
     }
 
     func run() async throws {
+        let (node, data): (String, String) = (node ?? SingleNode.name, data ?? SingleNode.directory)
+        if config == nil, join == nil {
+            let address: String = try SingleNode.prepare(data + "/cluster.yaml", node: node, port: port)
+            printNow("\(node) serves on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: data).path)")
+        }
         let config = config ?? data + "/cluster.yaml"
         if let join {
             try JoinedCluster(access: login.access(endpoint: join), nodeName: node).takeFile(to: config, directory: data) {

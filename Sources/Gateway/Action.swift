@@ -24,10 +24,8 @@ enum Action {
     case subscription(Gateway.SubscriptionChange, SubscriptionKind)
     case publish(Publication)
     indirect case procedure(ProcedureRequest)
-    /// Keeps the source if it can be compiled.
-    case loadScript([UInt8])
-    /// Defines functions.
-    case loadLibrary([UInt8], replaces: Bool)
+    /// Defines functions, from their sources.
+    case loadLibraries([Bytes], LibraryChange.Policy, answersName: Bool)
     /// Collects all keys, page after page.
     case keys(pattern: [UInt8], Database)
     indirect case administration(AdministrationRequest)
@@ -67,7 +65,7 @@ enum Action {
 
     var mayWrite: Bool {
         switch self {
-        case .mutation, .blocked, .execute, .procedure, .publish, .loadLibrary: true
+        case .mutation, .blocked, .execute, .procedure, .publish, .loadLibraries: true
         default: false
         }
     }

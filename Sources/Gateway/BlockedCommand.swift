@@ -58,7 +58,7 @@ final class BlockedCommand {
         wait = AwaitElements(request.blocking, arrival: gateway.arrival(at: Int64(clamping: gateway.wallClockMicroseconds())))
     }
 
-    func begin() {
+    func begin(for client: ClientState) {
         // No timer of the event loop takes more.
         if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
             deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
@@ -66,7 +66,12 @@ final class BlockedCommand {
                 if !isPerforming, !isResolving { checkAfterTimeout() }
             }
         }
-        if case .entries(let ids) = wait.awaited, ids.contains(.last) { resolve(ids) } else { enqueue() }
+        if case .entries(let ids) = wait.awaited, ids.contains(.last) { return resolve(ids) }
+        // Only the command itself shows a consumer to its group. A busy consumer does not pay for that with a second write each time.
+        let isKnown: Bool = client.announcedRead.map { $0.command == command && client.lastRequestAt - $0.at < .seconds(1) } ?? false
+        guard awaitsGroup, !isKnown else { return enqueue() }
+        client.announcedRead = (command, client.lastRequestAt)
+        perform()
     }
 
     /// `$` means the last ID as of now, and not as of the moment at which there is something to read.

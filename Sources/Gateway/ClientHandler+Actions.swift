@@ -1,5 +1,5 @@
 import Commands
-import Hashing
+
 import NIOCore
 import RESP
 import Replica
@@ -31,7 +31,7 @@ extension ClientHandler {
         case .query(let request, let form, let words):
             if case .command(.query(let query)) = request, words == nil, client.tracking == nil, read(query, form, client) { return }
             guard let sequence = begin(action, .query, form, client) else { return }
-            if client.tracking != nil, gateway.reads(request.keys, client) { ring.track(request.keys, of: sequence) }
+            if client.tracking != nil { track(request.keys, sequence, client) }
             let fallback = words.map { procedure(ProcedureRequest(words: $0, keys: request.keys), client) }
             let shard = gateway.service.execute(request) { [self] reply in
                 // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
@@ -42,7 +42,11 @@ extension ClientHandler {
         case .mutation(let mutation, let form):
             // A change of all shards takes several steps, which no command of this client may overtake.
             guard let sequence = begin(action, mutation.isClusterWide ? .alone : .mutation, form, client) else { return }
-            let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] in completed(sequence, $0, isQuery: false) }
+            let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
+            let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] reply in
+                if let ownKey { gateway.hasWritten(ownKey, reply, client) }
+                completed(sequence, reply, isQuery: false)
+            }
             routed(sequence, to: shard)
         case .blocked(let request):
             guard let sequence = begin(action, .alone, request.formAfterWaiting, client) else { return }
@@ -56,7 +60,7 @@ extension ClientHandler {
                 }
             }
             blocked = command
-            command.begin()
+            command.begin(for: client)
         case .acknowledged(let reply): answer(after: .query, action, client) { [reply] }
         case .publish(let publication) where flow.kind == .mutation && order.takesOthers:
             guard let sequence = begin(action, .mutation, .value, client) else { return }
@@ -69,19 +73,17 @@ extension ClientHandler {
             guard let sequence = begin(action, .alone, .ok, client) else { return }
             let number = client.watchNumber
             gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [self] reply in
-                completed(sequence, watched(keys, reply, client, number: number), isQuery: true)
+                completed(sequence, .service(watched(keys, reply, client, number: number)), isQuery: true)
             }
         case .execute(let transaction): execute(transaction, action, client)
         case .procedure(let request):
             guard let sequence = begin(action, kind(ofProcedureFor: request.keys.first), .value, client) else { return }
+            track(request.keys, sequence, client)
             order.take(procedure(request, client), sequence)
-        case .loadScript(let source):
-            guard let sequence = begin(action, .query, .value, client) else { return }
-            loadScript(source, sequence)
-        case .loadLibrary(let source, let replaces):
+        case .loadLibraries(let sources, let policy, let answersName):
             // It is compiled first, so a write behind it would overtake it.
             guard let sequence = begin(action, .alone, .value, client) else { return }
-            loadLibrary(source, replaces: replaces, sequence)
+            loadLibraries(sources[...], after: [], policy, answersName: answersName, sequence)
         case .administration(let request):
             // It keeps its order with the writes around it, like a query.
             guard let sequence = begin(action, .query, .value, client) else { return }
@@ -157,7 +159,10 @@ extension ClientHandler {
         }
     }
 
-    func completed(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) { completed(sequence, .service(reply), isQuery: isQuery) }
+    func completed(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) {
+        if isQuery, case .outcome(let outcome) = reply { gateway.counters.count(read: outcome) }
+        completed(sequence, .service(reply), isQuery: isQuery)
+    }
 
     private func completed(_ sequence: Int, _ reply: Reply) {
         flow.completed()
@@ -186,10 +191,14 @@ extension ClientHandler {
         let kind = queued.hasScripts ? kind(ofProcedureFor: keys.first) : mustWait ? .alone : isLogged ? .mutation : .query
         guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }
         client.unwatch()
+        if client.tracking != nil { track(interpreter.queue.readKeys(of: queued), sequence, client) }
         if queued.hasScripts {
             let version = UInt8(client.version.rawValue)
+            let own: [CopiedArguments?] = queued.requests.map { TransactionQueue.needsConnection($0) ? $0 : nil }
+            if own.contains(where: { $0 != nil }) { (connectionRequests, isGathering) = ((sequence, own), true) }
             let procedure = Procedure(
-                watched: watched, requests: queued.requests.map(\.all), sources: queued.sources, database: client.database,
+                watched: watched, requests: zip(queued.requests, own).map { $1 == nil ? $0.all : [Bytes("PING".utf8)] },
+                sources: queued.sources, database: client.database,
                 isTransaction: true, replyVersion: version, keys: keys, user: client.restrictedName)
             return order.take(procedure, sequence)
         }
@@ -244,6 +253,19 @@ extension ClientHandler {
 
     // MARK: - Scripts
 
+    /// Returns true if the procedure was a transaction that has happened, and has requests that need the connection. They are carried out now.
+    /// A `PING` has stood in for each. `reply` is in RESP.
+    func completesTransaction(_ sequence: Int, with reply: Bytes?) -> Bool {
+        guard connectionRequests?.sequence == sequence, let requests = connectionRequests.take()?.requests else { return false }
+        guard let items = reply.flatMap(WrittenReplies.items), items.count == requests.count else {
+            isGathering = false
+            return false
+        }
+        let parts: [QueuedTransaction.Part] = zip(requests, items).map { $0.map(QueuedTransaction.Part.other) ?? .reply(.written($1)) }
+        completed(sequence, .outcome(.transaction([])), of: parts, isQuery: false)
+        return true
+    }
+
     /// The client's ACL rules may have changed while the request waited, so its user is looked up only now.
     private func procedure(_ request: ProcedureRequest, _ client: ClientState) -> Procedure {
         Procedure(
@@ -251,37 +273,32 @@ extension ClientHandler {
             replyVersion: UInt8(client.version.rawValue), keys: request.keys, user: client.restrictedName)
     }
 
-    private func loadScript(_ source: [UInt8], _ sequence: Int) {
+    /// Compiles one after the other, and then stores them together.
+    private func loadLibraries(
+        _ sources: ArraySlice<Bytes>, after loaded: [FunctionLibrary], _ policy: LibraryChange.Policy, answersName: Bool, _ sequence: Int
+    ) {
         guard let engine = gateway.scripts.engine else { return completed(sequence, .error("ERR this node runs no scripts")) }
-        let hash = SHA1.hexadecimal(source)
-        // The next request may name the script by its hash, which is looked up as soon as the request is taken.
-        isGathering = true
-        engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] error in
-            isGathering = false
-            if error == nil { gateway.scripts.add(source) }
-            completed(sequence, error.map { .written($0) } ?? .bulk(hash))
+        guard let source = sources.first else {
+            gateway.service.execute(.command(.mutation(.changeLibraries(.load(loaded, policy))))) { [self] reply in
+                guard reply == .outcome(.done) else { return completed(sequence, reply, isQuery: false) }
+                completed(sequence, answersName ? .string(loaded.first?.name) : .ok)
+            }
+            return
         }
-    }
-
-    private func loadLibrary(_ source: [UInt8], replaces: Bool, _ sequence: Int) {
-        guard let engine = gateway.scripts.engine else { return completed(sequence, .error("ERR this node runs no scripts")) }
-        engine.library(source, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] loaded in
-            switch loaded {
+        engine.library(source, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] in
+            switch $0 {
             case .error(let error): completed(sequence, .written(error))
             case .library(let library):
-                let change = LibraryChange.load([library], replaces ? .replace : .append)
-                gateway.service.execute(.command(.mutation(.changeLibraries(change)))) { [self] reply in
-                    if reply == .outcome(.done) {
-                        completed(sequence, .bulk(library.name))
-                    } else {
-                        completed(sequence, reply, isQuery: false)
-                    }
-                }
+                loadLibraries(sources.dropFirst(), after: loaded + [library], policy, answersName: answersName, sequence)
             }
         }
     }
 
     // MARK: - Tracking
+
+    private func track(_ keys: [Key], _ sequence: Int, _ client: ClientState) {
+        if gateway.reads(keys, client) { ring.track(keys, of: sequence) }
+    }
 
     /// A key may have changed after the leader has read it, and before its reply came. So the client gets a second invalidation after the reply.
     func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {

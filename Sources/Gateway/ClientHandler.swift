@@ -52,6 +52,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     var waiting = WaitingRequests()
     /// Work on a request goes on elsewhere, and later ones have to see its effects. They are not taken meanwhile.
     var isGathering = false
+    /// Those of the transaction that runs as a procedure. Nil for each request that its leader carries out.
+    var connectionRequests: (sequence: Int, requests: [CopiedArguments?])?
 
     private var isReading = false
     private var isTaking = false
@@ -365,7 +367,6 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
         if case .service(.failed(.busy)) = answer { flow.completed(isRefused: true) } else { flow.completed() }
         answered(sequence, answer, answer.byteCount, isQuery: isQuery)
-
     }
 
     /// The size of a shard's answer says how large the next ones may be.

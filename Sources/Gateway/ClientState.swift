@@ -11,6 +11,8 @@ final class ClientState {
     let id: UInt64
     let remoteAddress: String
     let localAddress: String
+    var remoteHost: String { String(remoteAddress[..<(remoteAddress.lastIndex(of: ":") ?? remoteAddress.endIndex)]) }
+
     let connectedAt: NIODeadline
     var lastRequestAt: NIODeadline
     var lastCommand: CommandSpecification?
@@ -64,6 +66,9 @@ final class ClientState {
     var subscriptions: [SubscriptionKind: Set<[UInt8]>] = [:]
     /// Set by `CLIENT TRACKING`.
     var tracking: Tracking.Mode?
+
+    /// The latest `XREADGROUP` that has shown its consumer to the group before it blocked.
+    var announcedRead: (command: Command, at: NIODeadline)?
 
     var isSubscriber: Bool { subscriptions.values.contains { !$0.isEmpty } }
 

@@ -16,6 +16,7 @@ final class CommandInterpreter {
     /// `parsed` is what the parser has already made of the request.
     func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil) -> Action {
         gateway.counters.commands += 1
+        gateway.rate.add(at: client.lastRequestAt)
         // An unknown command must not count as the one before it.
         client.lastCommand = nil
         do {
@@ -27,7 +28,8 @@ final class CommandInterpreter {
             if !client.isUnrestricted { try checkACL(command, arguments) }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return queue.enqueue(command, arguments) }
-            return try perform(command, arguments, parsed)
+            let action: Action = try perform(command, arguments, parsed)
+            return gateway.namesOtherNode ? gateway.sentinelClients.refusal(of: action, from: client) ?? action : action
         } catch {
             return .error(error.text)
         }

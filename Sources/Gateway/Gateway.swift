@@ -1,4 +1,4 @@
-import Commands
+package import Commands
 package import Loops
 package import NIOCore
 import RESP
@@ -23,6 +23,9 @@ package final class Gateway: LoopMember {
     /// Copies of what is shared, which commands read without a lock.
     private(set) var options: SharedGateway.Options
     private(set) var hasMonitors = false
+    /// As a Sentinel, the node names another one.
+    private(set) var namesOtherNode: Bool = false
+    var rate: RecentRate = RecentRate()
     /// The port is the real one once the server is bound.
     package internal(set) var address: Address
     package internal(set) var counters = GatewayCounters()
@@ -93,6 +96,7 @@ package final class Gateway: LoopMember {
     private func followSharedState() {
         options = shared.options.withLock { $0 }
         clock.slowLog = options.slowLog
+        namesOtherNode = options.sentinel.map { $0.named != $0.own } ?? false
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
         hasMonitors = isMonitored
         // Tables report what commands change only while a client needs that.
@@ -205,7 +209,7 @@ extension Gateway {
 }
 
 extension CommandParser {
-    convenience init(
+    package convenience init(
         _ settings: ClusterSettings, _ limits: GatewayLimits, wallClockMicroseconds: @escaping @Sendable () -> UInt64,
         random: @escaping @Sendable () -> UInt64
     ) {

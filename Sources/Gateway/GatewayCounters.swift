@@ -1,3 +1,5 @@
+import Commands
+
 /// Totals of the gateway since it started.
 package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var connections: UInt64 = 0
@@ -20,10 +22,23 @@ package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var refusedKeys: UInt64 = 0
     package internal(set) var refusedChannels: UInt64 = 0
 
+    /// Reads of keys that have found something, or nothing.
+    private(set) var hits: UInt64 = 0
+    private(set) var misses: UInt64 = 0
+
+    mutating func count(read outcome: Outcome) {
+        switch outcome {
+        case .value(nil), .values([]), .items([]), .integer(0), .type(nil): misses += 1
+        case .failed: break
+        default: hits += 1
+        }
+    }
+
     mutating func add(_ other: GatewayCounters) {
         let counters: [WritableKeyPath<GatewayCounters, UInt64>] = [
             \.connections, \.rejectedConnections, \.commands, \.protocolErrors, \.inputBytes, \.outputBytes, \.stalledConnections,
-            \.cutSubscribers, \.refusedPlain, \.refusedAuthentications, \.refusedCommands, \.refusedKeys, \.refusedChannels,
+            \.cutSubscribers, \.refusedPlain, \.refusedAuthentications, \.refusedCommands, \.refusedKeys, \.refusedChannels, \.hits,
+            \.misses,
         ]
         for counter in counters { self[keyPath: counter] += other[keyPath: counter] }
     }

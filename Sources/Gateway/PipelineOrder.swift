@@ -156,10 +156,12 @@ final class PipelineOrder {
     private static func finish(_ reply: ServiceReply, _ sequence: Int, _ handler: ClientHandler) {
         handler.flow.procedureCount -= 1
         guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
+            _ = handler.completesTransaction(sequence, with: nil)
             return handler.completed(sequence, reply, isQuery: false)
         }
         for publication in answer.publications { _ = handler.gateway.publish(publication) }
         handler.order.estimate.observe(answer.reply.count)
+        if handler.completesTransaction(sequence, with: answer.reply) { return }
         handler.flow.completed()
         handler.answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
     }

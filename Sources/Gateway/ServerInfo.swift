@@ -19,35 +19,60 @@ final class ServerInfo {
         let totals: CommandTotals
         let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)]
         let subscriberCount: Int
+        let rate: Int
+
     }
 
     private let version: String
     private let startedAt: NIODeadline
-    private var isCountingKeys: Bool = false
+    /// Counts that the replicas have not answered yet.
+    private var countsUnderway: Int = 0
+
+    private static let countsMax: Int = 8
+    private static let countTimeMax: TimeAmount = .milliseconds(250)
+
+    /// A script may run at any node, so it gets only what is the same at all.
+    static let forScripts: String =
+        "# Server\r\nredis_version:\(Gateway.redisVersion)\r\nredis_mode:standalone\r\n\r\n# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
+        + "\r\n# Replication\r\nrole:master\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n"
 
     init(version: String, startedAt: NIODeadline) { (self.version, self.startedAt) = (version, startedAt) }
 
     /// `sections` in lower case. None means all but the totals of each command.
     func text(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
-        countKeys(gateway)
+        let showsKeys: Bool = sections.isEmpty || !sections.isDisjoint(with: ["keyspace", "default", "all", "everything"])
+        guard showsKeys else { return gather(sections, gateway, completion: completion) }
+        countKeys(gateway) { [self] _ in gather(sections, gateway, completion: completion) }
+    }
+
+    private func gather(_ sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         gateway.gather { gateway in
             LoopNumbers(
                 counters: gateway.counters, totals: gateway.clock.totals,
                 blocked: gateway.handlers.values.compactMap(\.blocked).map { ($0.keys, $0.awaitsGroup) },
-                subscriberCount: gateway.handlers.values.count { $0.client?.isSubscriber ?? false })
+                subscriberCount: gateway.handlers.values.count { $0.client?.isSubscriber ?? false },
+                rate: gateway.rate.value(at: gateway.eventLoop.now))
         } completion: { [self] loops in
             gateway.service.info { [self] in completion(text(of: sections, loops, gateway, ofService: $0)) }
         }
     }
 
-    /// Asks this datacenter's replicas. `INFO` can't wait for them, and shows their previous answer.
-    private func countKeys(_ gateway: Gateway) {
-        guard !isCountingKeys else { return }
-        isCountingKeys = true
-        gateway.service.execute(.databaseSizes) { [self] reply in
-            isCountingKeys = false
-            if case .outcome(.integers(let sizes)) = reply { gateway.shared.databaseSizes.withLock { $0 = sizes.map { $0 ?? 0 } } }
+    /// Asks this datacenter's replicas. `INFO` has to work while they can't answer, so their previous answer stands in after a short time.
+    func countKeys(_ gateway: Gateway, completion: @escaping ([Int64]) -> Void) {
+        var waiting: (([Int64]) -> Void)? = completion
+        var deadline: Scheduled<Void>?
+        func finish() {
+            deadline?.cancel()
+            waiting.take()?(gateway.shared.databaseSizes.withLock { $0 })
         }
+        guard countsUnderway < Self.countsMax else { return finish() }
+        countsUnderway += 1
+        gateway.service.execute(.databaseSizes) { [self] reply in
+            countsUnderway -= 1
+            if case .outcome(.integers(let sizes)) = reply { gateway.shared.databaseSizes.withLock { $0 = sizes.map { $0 ?? 0 } } }
+            finish()
+        }
+        if waiting != nil { deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.countTimeMax, finish) }
     }
 
     private func text(of sections: Set<String>, _ loops: [LoopNumbers], _ gateway: Gateway, ofService: Sections) -> String {
@@ -118,6 +143,8 @@ final class ServerInfo {
                 [
                     ("total_connections_received", String(counters.connections)),
                     ("total_commands_processed", String(counters.commands)),
+                    ("instantaneous_ops_per_sec", String(loops.reduce(0) { $0 + $1.rate })),
+                    ("keyspace_hits", String(counters.hits)), ("keyspace_misses", String(counters.misses)), ("evicted_keys", "0"),
                     ("total_net_input_bytes", String(counters.inputBytes)), ("total_net_output_bytes", String(counters.outputBytes)),
                     ("rejected_connections", String(counters.rejectedConnections)),
                     ("stalled_connections", String(counters.stalledConnections)),

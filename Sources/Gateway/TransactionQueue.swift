@@ -32,7 +32,10 @@ struct TransactionQueue {
                 client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
             } else {
                 let parsed = try parse(command, arguments)
-                if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
+                if case .keyspace(let read, _, _)? = parsed, read != .count, gateway.service.shardCount == 1 {
+                    // Only a procedure lists the keys that the transaction itself has written.
+                    client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
+                } else if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
                     try checkTogether(keys)
                     client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
                 } else if case .command(let command, _) = try part(command, arguments, parsed) {
@@ -70,6 +73,26 @@ struct TransactionQueue {
         }
     }
 
+    /// For client-side caching. A script counts as a read of the keys that it declares.
+    func readKeys(of transaction: QueuedTransaction) -> [Key] {
+        transaction.requests.flatMap { request in
+            request.with { arguments -> [Key] in
+                guard let command = try? CommandTable.command(of: arguments), !command.flags.contains(.write) else { return [] }
+                return command.usedKeys(arguments).uses.map { client.database.stored($0.key) }
+            }
+        }
+    }
+
+    /// Whether a procedure has to leave the request to the client's node.
+    static func needsConnection(_ request: CopiedArguments) -> Bool {
+        request.with { arguments in
+            switch (try? CommandTable.command(of: arguments))?.scriptRole {
+            case nil, .node: true
+            default: false
+            }
+        }
+    }
+
     /// What `EXEC` does for a request that was queued.
     func part(_ request: CopiedArguments) -> QueuedTransaction.Part {
         request.with { arguments in
@@ -93,14 +116,10 @@ struct TransactionQueue {
         if let (command, form) = parsed?.command { return .command(command, form) }
         switch parsed {
         case .reply(let reply)?: return .reply(reply)
-        case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form)?:
-            return .command(.query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database)), form)
         case .keyspace(.count, .first, let form)?: return .command(.query(.count), form)
         case .keyspace(.count, let database, _)?:
             return .command(.query(.databaseSizes), .integers { $0.count == Database.count ? .number($0[Int(database.number)]) : nil })
-        case .keyspace(.randomKey, let database, let form)?:
-            return .command(.query(.randomKey(seed: gateway.wallClockMicroseconds(), in: database)), form)
-        case _?: throw .notInTransaction(command.name)
+        case _?: throw .allKeysInTransaction
         case nil:
             do { return try command.prepare?(arguments, client, gateway) ?? .other(CopiedArguments(arguments)) } catch {
                 throw RequestError(thrown: error)

@@ -34,7 +34,9 @@ package final class RunningNode: Sendable {
         let openFiles = OpenFiles.withRaisedLimit()
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
         let (cluster, node) = (configuration.cluster, configuration.node)
-        let (access, users) = try AccessFiles.read(configurationPath, cluster, node)
+        let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
+        let userChanges: UserChanges = try NodeUsers.copy(in: directory)
+        let users: Users = userChanges.applied(to: filedUsers)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
         let storage = try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
@@ -66,9 +68,10 @@ package final class RunningNode: Sendable {
         settings = cluster.settings
         self.storage = storage
         self.log = log
-        watching = Self.watch(access, runtime, log)
+        let nodeUsers: NodeUsers = NodeUsers(files: filedUsers, changes: userChanges, directory: directory, runtime, log: log)
+        watching = Self.watch(access, nodeUsers, log)
         self.requests = requests
-        let follower = MapFollower(configuration, parts, runtime, restart: restart)
+        let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, restart: restart)
         following = Task { await follower.run() }
         polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
     }
@@ -91,14 +94,13 @@ package final class RunningNode: Sendable {
     }
 
     /// Until the task is cancelled.
-    private static func watch(_ access: AccessFiles, _ runtime: NodeRuntimeHandle, _ log: Logger) -> Task<Void, Never> {
+    private static func watch(_ access: AccessFiles, _ users: NodeUsers, _ log: Logger) -> Task<Void, Never> {
         access.encryption.map { logExpiry($0, log) }
         return Task {
+            async let _: Void = users.watch()
             await access.watch { change in
                 switch change {
-                case .users(let users):
-                    await runtime.use(users)
-                    log.notice("the users have been read again")
+                case .users(let files): await users.use(files: files)
                 case .certificates:
                     log.notice("the certificates have been read again; new connections use them")
                     access.encryption.map { logExpiry($0, log) }

@@ -7,42 +7,56 @@ package enum DumpPayload {
     private static let footerByteCount: Int = 10
 
     package static func bytes(of value: RDBValue) -> Bytes {
-        let type = RDBType(value)
-        var writer = RDBWriter()
+        let type: RDBType = RDBType(value.kind, hasTimes: value.hasTimes)
+        var writer: RDBWriter = RDBWriter()
         writer.write(type.rawValue)
         writer.write(value)
         writer.write(type.version)
-        writer.write(checksum(writer.bytes[...]))
+        writer.write(RDBChecksum.of(writer.bytes[...]))
         return writer.bytes
     }
 
     /// `bytesMax` is the size of the largest write, and also bounds what compressed strings expand to. Throws `RequestError`.
     package static func value(in bytes: Bytes, bytesMax: Int) throws -> RDBValue {
-        guard bytes.count > footerByteCount else { throw damaged }
         // Each byte may become an element, and an element takes much more memory than a byte.
         guard bytes.count - bytesMax <= bytesMax else {
             throw RequestError("ERR a payload of \(bytes.count) bytes is more than a write of \(bytesMax) bytes can hold")
         }
-        let stored = bytes.suffix(8).reversed().reduce(0 as UInt64) { $0 << 8 | UInt64($1) }
-        // Redis writes 0 if checksums are switched off.
-        guard stored == 0 || stored == checksum(bytes.dropLast(8)) else { throw damaged }
-        guard let type = RDBType(rawValue: bytes[0]) else {
-            throw RequestError("ERR the payload has a kind of value that can't be restored here: Redis's type \(bytes[0])")
-        }
-        var reader = RDBReader(bytes.dropFirst().dropLast(footerByteCount), expansionMax: bytesMax)
-        let value = try reader.value(type)
-        try require(reader.isAtEnd && value.isValid)
+        var pieces: JoinedPieces = JoinedPieces()
+        try read(bytes, bytesMax: bytesMax) { pieces.add($0) }
+        guard let value = pieces.value, value.isValid else { throw badFormat }
         return value
     }
 
-    private static let damaged: RequestError = RequestError("ERR DUMP payload version or checksum are wrong")
-
-    /// CRC-64 with the Jones polynomial.
-    private static func checksum(_ bytes: ArraySlice<UInt8>) -> UInt64 {
-        bytes.reduce(0) { table[Int(UInt8(truncatingIfNeeded: $0) ^ $1)] ^ $0 >> 8 }
+    /// The same, piece by piece.
+    package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBPiece) throws -> Void) throws {
+        var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
+        let number: UInt8 = try reader.byte()
+        let isOfValkey: Bool = bytes[bytes.count - footerByteCount] >= 80
+        var foreign: String? = "Redis's type \(number)"
+        if let type = RDBType(rawValue: number), isOfValkey || type != .valkeyHashWithTimes {
+            foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: type, take: $0).read(from: &reader) }
+        }
+        if let foreign { throw RequestError("ERR the payload has a kind of value that can't be restored here: \(foreign)") }
+        try require(reader.isAtEnd)
     }
 
-    private static let table: [UInt64] = (0..<256 as Range<UInt64>).map { index in
-        (0..<8).reduce(index) { sum, _ in sum & 1 == 1 ? sum >> 1 ^ 0x95AC_9329_AC4B_C9B5 : sum >> 1 }
+    /// The sources in a payload of `FUNCTION DUMP` of Redis or Valkey. Throws `RequestError`.
+    package static func librarySources(in bytes: Bytes, bytesMax: Int) throws -> [Bytes] {
+        var (reader, sources): (RDBReader, [Bytes]) = (try reader(of: bytes, bytesMax: bytesMax), [])
+        while !reader.isAtEnd {
+            guard try reader.byte() == RDBOpcode.function.rawValue else { throw RequestError("ERR given type is not a function") }
+            sources.append(try reader.text())
+        }
+        return sources
+    }
+
+    private static func reader(of bytes: Bytes, bytesMax: Int) throws -> RDBReader {
+        let stored: UInt64 = bytes.suffix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        // Redis writes 0 if checksums are switched off.
+        guard bytes.count >= footerByteCount, stored == 0 || stored == RDBChecksum.of(bytes.dropLast(8)) else {
+            throw RequestError("ERR DUMP payload version or checksum are wrong")
+        }
+        return RDBReader(bytes.dropLast(footerByteCount), expansionMax: bytesMax)
     }
 }

@@ -30,8 +30,9 @@ enum PackedList {
                 byteCount = 1 + width
             default: throw badFormat
             }
-            // The entry's length follows it again, for reading backwards.
-            _ = try reader.take(backwardLengthBytes(byteCount).count)
+            // The entry's length follows it again, for reading backwards. Only the longer of the disputed forms begins with 0.
+            let isShort: Bool = try reader.byte() != 0
+            _ = try reader.take(backwardLengthCount(byteCount, isShort: isShort) - 1)
         }
 
         func add(_ count: UInt64, headerByteCount: Int) throws -> Int {
@@ -40,18 +41,22 @@ enum PackedList {
         }
     }
 
-    /// Seven bits in each byte. All but the first have the highest bit set.
-    fileprivate static func backwardLengthBytes(_ byteCount: Int) -> Bytes {
-        var bytes = [UInt8(byteCount & 0x7F)]
-        var rest = byteCount >> 7
-        // Redis takes one byte more at the highest numbers of each length.
-        let limits = [0x7F, 0x3FFE, 0x1F_FFFE, 0xFFF_FFFE]
-        while bytes.count <= limits.count, byteCount > limits[bytes.count - 1] {
-            bytes[0] |= 0x80
-            bytes.insert(UInt8(rest & 0x7F), at: 0)
-            rest >>= 7
+    /// Each byte holds seven bits. At 16,383 and the other highest numbers of a width, older servers take one byte more than newer ones.
+    fileprivate static func backwardLengthCount(_ byteCount: Int, isShort: Bool) -> Int {
+        byteCount < 0x80 ? 1 : (Int.bitWidth - (byteCount + (isShort ? 0 : 1)).leadingZeroBitCount + 6) / 7
+    }
+
+    /// Up to Redis 2.4: fields and values, each after its length. A value also has a count of unused bytes behind it.
+    static func zipmap(_ bytes: Bytes) throws -> [Bytes] {
+        var reader: RDBReader = RDBReader(bytes.dropFirst())
+        var items: [Bytes] = []
+        while case let first = try reader.byte(), first != 0xFF {
+            let count: Int64 = first < 0xFE ? Int64(first) : try reader.number(byteCount: 4)
+            let unusedCount: UInt8 = items.count.isMultiple(of: 2) ? 0 : try reader.byte()
+            items.append(Bytes(try reader.take(count)))
+            _ = try reader.take(unusedCount)
         }
-        return bytes
+        return items
     }
 
     /// Up to Redis 6.
@@ -99,6 +104,10 @@ enum PackedList {
 struct ListpackWriter {
     private var entries: Bytes = []
     private var count: Int = 0
+    private let isShort: Bool
+    private(set) var hasDisputedLength: Bool = false
+
+    init(hasShortBackwardLengths: Bool) { isShort = hasShortBackwardLengths }
 
     mutating func write(_ number: Int64) { add(0...127 ~= number ? [UInt8(number)] : [0xF4] + Self.littleEndian(number)) }
 
@@ -111,7 +120,11 @@ struct ListpackWriter {
     }
 
     private mutating func add(_ entry: Bytes) {
-        entries += entry + PackedList.backwardLengthBytes(entry.count)
+        let width: Int = PackedList.backwardLengthCount(entry.count, isShort: isShort)
+        if width != PackedList.backwardLengthCount(entry.count, isShort: !isShort) { hasDisputedLength = true }
+        entries += entry
+        // All but the first byte have the highest bit set.
+        for index in 0..<width { entries.append(UInt8(entry.count >> (7 * (width - 1 - index)) & 0x7F) | (index == 0 ? 0 : 0x80)) }
         count += 1
     }
 

@@ -6,11 +6,21 @@ let badFormat: RequestError = RequestError("ERR Bad data format")
 
 func require(_ condition: Bool) throws { if !condition { throw badFormat } }
 
-/// Reads values as Redis has them in its database files. It throws only `RequestError`.
+/// Reads the numbers and strings of which Redis makes its database files. It throws `RequestError`, and what its source throws.
 struct RDBReader {
     private var rest: ArraySlice<UInt8>
     /// How many more bytes compressed strings may expand to.
     private var room: Int
+    private var source: (any RDBSource)?
+    /// Where `rest` ends in the source.
+    private var end: Int = 0
+    private var textBytesMax: Int = .max
+    /// The length of a string that was too long. It has been returned as an empty one.
+    var skippedByteCount: UInt64?
+    /// The sum of the lengths of all strings so far.
+    private(set) var textByteCount: Int = 0
+    /// Something has needed more bytes than there are.
+    private(set) var hasRunOut: Bool = false
 
     private enum Length {
         case bytes(UInt64)
@@ -21,17 +31,32 @@ struct RDBReader {
 
     init(_ bytes: ArraySlice<UInt8>, expansionMax: Int = 0) { (rest, room) = (bytes, expansionMax) }
 
+    init(_ source: any RDBSource, textBytesMax: Int) { (rest, room, self.source, self.textBytesMax) = ([], .max, source, textBytesMax) }
+
     var isAtEnd: Bool { rest.isEmpty }
+    var offset: Int { end - rest.count }
+
+    /// Continues `skipped` bytes further on, with at least `count` bytes in memory.
+    private mutating func refill(_ count: UInt64, skipping skipped: UInt64 = 0) throws {
+        let left: UInt64 = source.map { UInt64($0.byteCount - offset) } ?? 0
+        hasRunOut = skipped > left || count > left - skipped
+        guard let source, !hasRunOut else { throw badFormat }
+        let start: Int = offset + Int(skipped)
+        rest = try source.bytes(at: start, count: min(max(Int(count), 256 << 10), source.byteCount - start))[...]
+        end = start + rest.count
+    }
 
     // MARK: - Parts
 
     mutating func byte() throws -> UInt8 {
+        if rest.isEmpty { try refill(1) }
         guard let byte = rest.popFirst() else { throw badFormat }
         return byte
     }
 
     mutating func take(_ count: some BinaryInteger) throws -> ArraySlice<UInt8> {
-        try require(count >= 0 && count <= rest.count)
+        try require(count >= 0)
+        if count > rest.count { try refill(UInt64(count)) }
         defer { rest = rest.dropFirst(Int(count)) }
         return rest.prefix(Int(count))
     }
@@ -67,11 +92,25 @@ struct RDBReader {
     }
 
     mutating func text() throws -> Bytes {
+        let text: Bytes = try uncountedText()
+        textByteCount += text.count
+        return text
+    }
+
+    private mutating func skip(_ count: UInt64, standingFor fullCount: UInt64) throws -> Bytes {
+        try refill(0, skipping: count)
+        skippedByteCount = fullCount
+        return []
+    }
+
+    private mutating func uncountedText() throws -> Bytes {
         switch try anyLength() {
+        case .bytes(let count) where count > textBytesMax: return try skip(count, standingFor: count)
         case .bytes(let count): return Array(try take(count))
         case .number(let byteCount): return Array(String(try number(byteCount: byteCount)).utf8)
         case .compressed:
             let (count, fullCount) = (try length(), try length())
+            if source != nil, max(count, fullCount) > textBytesMax { return try skip(count, standingFor: fullCount) }
             let bytes = try take(count)
             guard fullCount <= room else {
                 throw RequestError("ERR the payload becomes longer than a write may be, with a text of \(fullCount) bytes")
@@ -110,73 +149,12 @@ struct RDBReader {
         return elements
     }
 
-    // MARK: - Values
+    mutating func listpack() throws -> [Bytes] { try packed(PackedList.listpack) }
+    mutating func ziplist() throws -> [Bytes] { try packed(PackedList.ziplist) }
 
-    mutating func value(_ type: RDBType) throws -> RDBValue {
-        switch type {
-        case .string: return .string(try text())
-        case .list: return .list(try list { try $0.text() })
-        case .ziplistList: return .list(try ziplist())
-        case .ziplistsList: return .list(Array(try list { try $0.ziplist() }.joined()))
-        case .packedList: return .list(Array(try list { try $0.quicklistNode() }.joined()))
-        case .set: return .set(try list { try $0.text() })
-        case .numberSet: return .set(try PackedList.numbers(try text()))
-        case .packedSet: return .set(try listpack())
-        case .sortedSet: return .sortedSet(try list { try Self.member($0.text(), Double(bitPattern: $0.bits())) })
-        case .oldSortedSet: return .sortedSet(try list { try Self.member($0.text(), $0.scoreAsText()) })
-        case .ziplistSortedSet, .packedSortedSet:
-            let items = type == .packedSortedSet ? try listpack() : try ziplist()
-            return .sortedSet(try Self.starts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) })
-        case .hash: return .hash(try list { try RDBValue.Field(name: $0.text(), value: $0.text()) })
-        case .ziplistHash, .packedHash:
-            let items = type == .packedHash ? try listpack() : try ziplist()
-            return .hash(try Self.starts(in: items, every: 2).map { RDBValue.Field(name: items[$0], value: items[$0 + 1]) })
-        case .hashWithTimes:
-            let firstExpiry = try number(byteCount: 8)
-            return .hash(try list { try $0.field(after: firstExpiry) })
-        case .packedHashWithTimes:
-            _ = try take(8)
-            let items = try listpack()
-            return .hash(
-                try Self.starts(in: items, every: 3).map {
-                    RDBValue.Field(
-                        name: items[$0], value: items[$0 + 1], expiresAt: Int64(String(decoding: items[$0 + 2], as: UTF8.self)) ?? 0)
-                })
-        case .oldStream, .stream, .newStream: return .stream(try stream(type))
-        }
-    }
-
-    mutating func listpack() throws -> [Bytes] { try PackedList.listpack(try text()) }
-    private mutating func ziplist() throws -> [Bytes] { try PackedList.ziplist(try text()) }
-
-    /// Form 1 holds a single element, and form 2 a listpack.
-    private mutating func quicklistNode() throws -> [Bytes] {
-        let form = try length()
-        try require(1...2 ~= form)
-        return form == 1 ? [try text()] : try listpack()
-    }
-
-    /// The index at which each pair or triple begins.
-    private static func starts(in items: [Bytes], every step: Int) throws -> StrideTo<Int> {
-        try require(items.count.isMultiple(of: step))
-        return stride(from: 0, to: items.count, by: step)
-    }
-
-    private static func member(_ name: Bytes, _ score: Double?) throws -> RDBValue.Member {
-        guard let score, !score.isNaN else { throw badFormat }
-        return RDBValue.Member(name: name, score: Score(score))
-    }
-
-    private static func score(_ text: ArraySlice<UInt8>) -> Double? { Double(String(decoding: text, as: UTF8.self)) }
-
-    private mutating func scoreAsText() throws -> Double? {
-        let byteCount = try byte()
-        return byteCount == 254 ? .infinity : byteCount == 255 ? -.infinity : Self.score(try take(byteCount))
-    }
-
-    /// A field begins with its distance from the first expiry time, plus 1. It has 0 there if it has no TTL.
-    private mutating func field(after firstExpiry: Int64) throws -> RDBValue.Field {
-        guard firstExpiry >= 0, let distance = Int64(exactly: try length()), distance - 1 <= .max - firstExpiry else { throw badFormat }
-        return try RDBValue.Field(name: text(), value: text(), expiresAt: distance == 0 ? 0 : firstExpiry + (distance - 1))
+    /// Empty if the string is skipped.
+    mutating func packed(_ decode: (Bytes) throws -> [Bytes]) throws -> [Bytes] {
+        let bytes: Bytes = try text()
+        return bytes.isEmpty && skippedByteCount != nil ? [] : try decode(bytes)
     }
 }

@@ -14,18 +14,22 @@ extension RDBWriter {
             stream.entries[$0..<min($0 + Self.entriesPerPack, stream.entries.count)]
         }
         write(list: packs) { $0.write($1) }
-        write(length: UInt64(stream.entries.count))
+        write(endOf: stream, count: stream.entries.count, first: stream.entries.first?.id)
+    }
+
+    mutating func write(endOf stream: WholeStream, count: Int, first: StreamID?) {
+        write(length: UInt64(count))
         write(id: stream.last)
-        write(id: stream.entries.first?.id ?? .zero)
+        write(id: first ?? .zero)
         write(id: stream.removed)
         write(length: stream.addedCount)
         write(list: stream.groups) { $0.write($1) }
     }
 
-    private mutating func write(_ entries: ArraySlice<WholeStream.Entry>) {
+    mutating func write(_ entries: ArraySlice<WholeStream.Entry>) {
         guard let first = entries.first else { return }
         func names(_ entry: WholeStream.Entry) -> [Bytes] { stride(from: 0, to: entry.fields.count, by: 2).map { entry.fields[$0] } }
-        var pack = ListpackWriter()
+        var pack = ListpackWriter(hasShortBackwardLengths: hasShortBackwardLengths)
         let ownNames = names(first)
         for number in [entries.count, 0, ownNames.count] { pack.write(Int64(number)) }
         for name in ownNames { pack.write(text: name) }
@@ -43,6 +47,7 @@ extension RDBWriter {
         write(length: 16)
         write(wholeID: first.id)
         write(text: pack.bytes)
+        if pack.hasDisputedLength { hasDisputedLength = true }
     }
 
     private mutating func write(_ group: WholeStream.Group) {
@@ -63,22 +68,35 @@ extension RDBWriter {
 }
 
 extension RDBReader {
-    mutating func stream(_ type: RDBType) throws -> WholeStream {
-        let packs = try list { reader in
-            try require(reader.length() == 16)
-            let first = try reader.wholeID()
-            return try Self.entries(reader.listpack(), from: first)
+    mutating func stream(_ type: RDBType, _ take: (RDBPiece) throws -> Void) throws {
+        var count: Int = 0
+        for _ in 0..<(try length()) {
+            try require(length() == 16)
+            let (first, pack): (StreamID, [Bytes]) = try (wholeID(), listpack())
+            let entries: [WholeStream.Entry] = pack.isEmpty && skippedByteCount != nil ? [] : try Self.entries(pack, from: first)
+            count += entries.count
+            if !entries.isEmpty { try take(.entries(entries)) }
         }
-        let entries = Array(packs.joined())
-        try require(length() == entries.count)
+        try require(length() == count || skippedByteCount != nil)
         let last = try id()
-        var (removed, addedCount) = (StreamID.zero, UInt64(entries.count))
+        var (removed, addedCount) = (StreamID.zero, UInt64(count))
         if type != .oldStream {
             _ = try id()
             (removed, addedCount) = (try id(), try length())
         }
         let groups = try list { try $0.group(type) }
-        return WholeStream(last: last, removed: removed, addedCount: addedCount, entries: entries, groups: groups)
+        if type.rawValue >= RDBType.streamWithProducers.rawValue { try skipProducers() }
+        try take(.streamEnd(WholeStream(last: last, removed: removed, addedCount: addedCount, groups: groups)))
+    }
+
+    /// What `XADD … IDMP` of Redis 8.6 remembers: two settings, each producer's recent messages, and two counts.
+    private mutating func skipProducers() throws {
+        _ = try (length(), length())
+        for _ in 0..<(try length()) {
+            _ = try text()
+            for _ in 0..<(try length()) { _ = try (text(), id()) }
+        }
+        _ = try (length(), length())
     }
 
     private mutating func id() throws -> StreamID { StreamID(try length(), try length()) }
@@ -129,18 +147,29 @@ extension RDBReader {
             let id = try wholeID()
             pending[id] = WholeStream.Delivery(id: id, time: try bits(), count: try length())
         }
-        let consumers = try list { reader in
+        var consumers = try list { reader in
             let (name, seenAt) = (try reader.text(), try reader.bits())
-            let activeAt = type == .newStream ? try reader.bits() : seenAt
-            let own = try reader.list { reader in
-                guard let delivery = pending.removeValue(forKey: try reader.wholeID()) else { throw badFormat }
-                return delivery
-            }
+            let activeAt = type.rawValue >= RDBType.newStream.rawValue ? try reader.bits() : seenAt
+            let own = try reader.deliveries(from: &pending)
             return WholeStream.Consumer(
                 // Redis has -1 for a consumer that has never got an entry.
                 name: name, seenAt: seenAt, activeAt: activeAt == .max ? 0 : activeAt, pendingCount: UInt64(own.count), pending: own)
         }
+        // `XNACK` of Redis 8.8 leaves entries pending without a consumer. Here they belong to one without a name, so that they can be claimed.
+        let released: [WholeStream.Delivery] = type == .streamWithReleasedEntries ? try deliveries(from: &pending) : []
+        if !released.isEmpty {
+            let all: [WholeStream.Delivery] = released + consumers.filter(\.name.isEmpty).flatMap(\.pending)
+            consumers.removeAll(where: \.name.isEmpty)
+            consumers.append(WholeStream.Consumer(name: [], seenAt: 0, activeAt: 0, pendingCount: UInt64(all.count), pending: all))
+        }
         try require(pending.isEmpty)
         return WholeStream.Group(name: name, last: last, readCount: readCount == .max ? nil : readCount, lag: nil, consumers: consumers)
+    }
+
+    private mutating func deliveries(from pending: inout [StreamID: WholeStream.Delivery]) throws -> [WholeStream.Delivery] {
+        try list { reader in
+            guard let delivery = pending.removeValue(forKey: try reader.wholeID()) else { throw badFormat }
+            return delivery
+        }
     }
 }

@@ -27,6 +27,19 @@ package enum RDBValue: Hashable, Sendable {
     case list([Bytes])
     case stream(WholeStream)
 
+    var kind: KeyKind {
+        switch self {
+        case .string: .string
+        case .hash: .hash
+        case .set: .set
+        case .sortedSet: .sortedSet
+        case .list: .list
+        case .stream: .stream
+        }
+    }
+
+    var hasTimes: Bool { if case .hash(let fields) = self { fields.firstExpiry != nil } else { false } }
+
     /// False for what Redis never stores: an empty collection other than a stream, or an inconsistent stream.
     package var isValid: Bool {
         switch self {
@@ -48,6 +61,8 @@ enum RDBType: UInt8 {
     case oldSortedSet = 3
     case hash = 4
     case sortedSet = 5
+    case module = 7
+    case zipmapHash = 9
     case ziplistList = 10
     case numberSet = 11
     case ziplistSortedSet = 12
@@ -61,16 +76,23 @@ enum RDBType: UInt8 {
     case packedSet = 20
     /// With the time at which each consumer last got an entry.
     case newStream = 21
-    /// With the times at which fields expire.
+    /// With the times at which fields expire, in Valkey 9. Release candidates of Redis 7.4 used this number for another form.
+    case valkeyHashWithTimes = 22
+    /// The same in Redis.
     case hashWithTimes = 24
     case packedHashWithTimes = 25
+    case streamWithProducers = 26
+    case streamWithReleasedEntries = 27
+    case array = 28
+
+    var isStream: Bool { [.oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries].contains(self) }
 
     /// The form in which a value is written here: the one that the oldest versions read.
-    init(_ value: RDBValue) {
+    init(_ kind: KeyKind, hasTimes: Bool) {
         self =
-            switch value {
+            switch kind {
             case .string: .string
-            case .hash(let fields): fields.firstExpiry == nil ? .hash : .hashWithTimes
+            case .hash: hasTimes ? .hashWithTimes : .hash
             case .set: .set
             case .sortedSet: .sortedSet
             case .list: .list

@@ -3,6 +3,13 @@ import Rows
 /// Writes values as Redis has them in its database files.
 struct RDBWriter {
     private(set) var bytes: Bytes = []
+    /// Chooses between the two forms of `PackedList.backwardLengthCount`, and says whether that has made a difference.
+    var hasShortBackwardLengths: Bool = false
+    var hasDisputedLength: Bool = false
+
+    mutating func takeBytes() -> Bytes { exchange(&bytes, with: []) }
+
+    mutating func write(raw: Bytes) { bytes += raw }
 
     /// Little-endian.
     mutating func write(_ number: some FixedWidthInteger) { withUnsafeBytes(of: number.littleEndian) { bytes += $0 } }
@@ -38,21 +45,25 @@ struct RDBWriter {
         case .string(let string): write(text: string)
         case .set(let items), .list(let items): write(list: items) { $0.write(text: $1) }
         case .stream(let stream): write(stream)
-        case .sortedSet(let members):
-            write(list: members) {
-                $0.write(text: $1.name)
-                $0.write($1.score.operand)
-            }
+        case .sortedSet(let members): write(list: members) { $0.write($1) }
         case .hash(let fields):
             let firstExpiry = fields.firstExpiry
             if let firstExpiry { write(firstExpiry) }
-            write(list: fields) { writer, field in
-                let time = field.expiresAt ?? 0
-                if let firstExpiry { writer.write(length: time > 0 ? UInt64(time - firstExpiry + 1) : 0) }
-                writer.write(text: field.name)
-                writer.write(text: field.value)
-            }
+            write(list: fields) { $0.write($1, after: firstExpiry) }
         }
+    }
+
+    mutating func write(_ member: RDBValue.Member) {
+        write(text: member.name)
+        write(member.score.operand)
+    }
+
+    /// `firstExpiry` is nil for a form without times.
+    mutating func write(_ field: RDBValue.Field, after firstExpiry: Int64?) {
+        let time: Int64 = field.expiresAt ?? 0
+        if let firstExpiry { write(length: time > 0 ? UInt64(clamping: time - firstExpiry) + 1 : 0) }
+        write(text: field.name)
+        write(text: field.value)
     }
 
     mutating func write<Item>(list items: [Item], _ write: (inout RDBWriter, Item) -> Void) {

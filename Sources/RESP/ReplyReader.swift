@@ -40,12 +40,12 @@ package enum ReplyLine {
 /// Parses replies in RESP2 from bytes as they arrive.
 package struct ReplyReader {
     private static let depthMax: Int = 8
-    package static let bulkBytesMax: Int = 16 << 20
+    package let bulkBytesMax: Int
 
     private var bytes: [UInt8] = []
     private var position: Int = 0
 
-    package init() {}
+    package init(bulkBytesMax: Int = 16 << 20) { self.bulkBytesMax = bulkBytesMax }
 
     /// How many bytes have come and belong to no complete reply yet.
     package var waitingBytes: Int { bytes.count - position }
@@ -61,12 +61,12 @@ package struct ReplyReader {
     /// The next complete reply; nil if more bytes are needed.
     package mutating func next() throws(MalformedReply) -> Reply? {
         var end = position
-        let reply = try bytes.span.withUnsafeBytes { (bytes) throws(MalformedReply) in try Self.reply(in: bytes, at: &end, depth: 0) }
+        let reply = try bytes.span.withUnsafeBytes { (bytes) throws(MalformedReply) in try self.reply(in: bytes, at: &end, depth: 0) }
         if reply != nil { position = end }
         return reply
     }
 
-    private static func reply(in bytes: UnsafeRawBufferPointer, at position: inout Int, depth: Int) throws(MalformedReply) -> Reply? {
+    private func reply(in bytes: UnsafeRawBufferPointer, at position: inout Int, depth: Int) throws(MalformedReply) -> Reply? {
         let rest = UnsafeRawBufferPointer(rebasing: bytes[position...])
         guard let (line, end) = try ReplyLine.first(in: rest) else { return nil }
         position += end
@@ -78,7 +78,7 @@ package struct ReplyReader {
         case .bulk(let count) where count <= bulkBytesMax:
             position += count + 2
             return position <= bytes.count ? .bulk(Array(rest[end..<end + count])) : nil
-        case .array(let count) where depth < depthMax:
+        case .array(let count) where depth < Self.depthMax:
             var items: [Reply] = []
             while items.count < count, let item = try reply(in: bytes, at: &position, depth: depth + 1) { items.append(item) }
             return items.count == count ? .array(items) : nil

@@ -1,3 +1,4 @@
+import Commands
 import Paxos
 import ShardState
 
@@ -121,7 +122,13 @@ final class KeyExpiry {
         if isLeader { logTime(removing: expired) }
     }
 
-    func removalApplied() { term.removalsInFlight = max(0, term.removalsInFlight - 1) }
+    /// The keys that this replica has removed since its start, because they had expired.
+    private(set) var removedCount: Int64 = 0
+
+    func removalApplied(_ outcome: Outcome) {
+        term.removalsInFlight = max(0, term.removalsInFlight - 1)
+        if case .integer(let count) = outcome { removedCount += count }
+    }
 
     // MARK: Logging the time
 

@@ -387,7 +387,7 @@ final class Replica {
             case .late: onAnswer(.applied(command, isLeader: isLeader))
             case .entry where command.session == .none:
                 // A leader's own entry has advanced the log's time.
-                if command.outcome != .done { expiry.removalApplied() }
+                if command.outcome != .done { expiry.removalApplied(command.outcome) }
                 retryPostponed()
                 timing.requestIteration()
             case .entry:

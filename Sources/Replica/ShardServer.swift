@@ -477,6 +477,8 @@ package final class ShardServer: CommandExecutor {
 
     package var report: ShardReport { ShardReport(replica, snapshots, hashes, senders.progress, at: timing.now) }
 
+    package var expiredKeyCount: Int64 { replica.expiry.removedCount }
+
     package var load: ShardLoad {
         ShardLoad(
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,

@@ -14,6 +14,7 @@ package enum AdministrationReply: Hashable, Sendable {
     case done
     case snapshot(SnapshotOffer)
     case bytes([UInt8])
+    case count(Int)
     case progress(String)
     /// Only the leader can do this. Names the leader, if it is known.
     case notLeader(NodeID?)

@@ -32,6 +32,17 @@ package enum NodeRequest: Hashable, Sendable {
     case map([String])
     /// Answered by `bytes`: the key that halves this node's replica of the shard.
     case middle(shard: String)
+    /// Nil says that another node has changed them.
+    case users(UsersRequest?)
+}
+
+/// A change of the cluster's users.
+package enum UsersRequest: Hashable, Sendable {
+    case set(name: String, rules: [String])
+    /// Answered by `count`.
+    case delete(names: [String])
+    /// Takes all changes back, so that the files hold.
+    case reload
 }
 
 /// What an operator can change of a node while it runs. Each completion is called once, on the caller's thread.

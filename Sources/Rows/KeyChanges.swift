@@ -5,8 +5,22 @@ package struct KeyChanges: Hashable, Sendable {
     package let isFlushed: Bool
     /// Only this node needs to know of them.
     package let elements: [ElementChange]
+    package let cause: Cause
 
-    package init(_ changes: [KeyChange] = [], isFlushed: Bool = false, elements: [ElementChange] = []) {
+    /// The command that has made the changes. It is no part of their value, and does not travel.
+    package struct Cause: Hashable, Sendable {
+        private let command: (any Hashable & Sendable)?
+
+        package init(_ command: (any Hashable & Sendable)? = nil) { self.command = command }
+
+        package var hash: Int? { command?.hashValue }
+
+        package static func == (left: Cause, right: Cause) -> Bool { true }
+        package func hash(into hasher: inout Hasher) {}
+    }
+
+    package init(_ changes: [KeyChange] = [], isFlushed: Bool = false, elements: [ElementChange] = [], cause: Cause = Cause()) {
+        self.cause = cause
         self.changes = changes
         self.isFlushed = isFlushed
         self.elements = elements

@@ -9,7 +9,9 @@ package protocol CommandPort: Sendable {
     /// The command or subcommand that a request names; nil if there is none. Throws if the arguments can't be the command's.
     func command(of arguments: Arguments) throws(RequestError) -> (description: CommandDescription, role: ScriptRole?)?
     /// Nil if the user may send the request. With `logs`, a denial enters the ACL log.
-    func denial(of arguments: Arguments, user: String, logs: Bool) -> RequestError?
+    func denial(of arguments: Arguments, in database: Database, user: String, logs: Bool) -> RequestError?
+    /// For a command whose role is `node`.
+    func reply(to arguments: Arguments) -> Reply
 }
 
 /// How a procedure carries out a command.
@@ -19,6 +21,8 @@ package enum ScriptRole: Sendable {
     case callFunction(isReadOnly: Bool)
     case select
     case publish(isSharded: Bool)
+    /// The node that runs the script answers.
+    case node
     /// The command needs neither rows nor a connection.
     case reply(@Sendable (Arguments, CommandParser) -> Reply)
 }

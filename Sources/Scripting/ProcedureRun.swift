@@ -147,6 +147,7 @@ final class ProcedureRun {
         case nil: throw .notAllowed
         case .data(let data): return try perform(try engine.parser.parse(data, arguments, in: database)).bytes(as: version)
         case .reply(let make): return make(arguments, engine.parser).bytes(as: version)
+        case .node: return engine.commands.reply(to: arguments).bytes(as: version)
         case .callFunction(let isReadOnly): return try callFunction(arguments, isReadOnly: isReadOnly, version)
         case .evaluate(let reference): return try run(try Script.Call(arguments, reference), reference, version)
         case .select:
@@ -372,7 +373,8 @@ extension ProcedureRun: ScriptCaller {
         guard let named = commands.description(of: arguments[0]) else { throw RequestError("ERR Unknown Redis command called from script") }
         guard named.takes(arguments.count) else { throw RequestError("ERR Wrong number of args calling Redis command from script") }
         guard let (command, role) = try commands.command(of: arguments), !command.flags.contains(.noscript) else { throw .notAllowed }
-        guard !isReadOnly || !command.flags.contains(.write) else {
+        let publishes: Bool = if case .publish? = role { true } else { false }
+        guard !isReadOnly || !command.flags.contains(.write) && !publishes else {
             throw RequestError("ERR Write commands are not allowed from read-only scripts.")
         }
         // A script can catch the error and retry without end, so only its first denial is logged.
@@ -385,7 +387,9 @@ extension ProcedureRun: ScriptCaller {
 
     /// A script can do no more than the client that runs it.
     private func denial(of arguments: Arguments, logs: Bool) -> RequestError? {
-        procedure.user.flatMap { engine.commands.denial(of: arguments, user: String(decoding: $0, as: UTF8.self), logs: logs) }
+        procedure.user.flatMap {
+            engine.commands.denial(of: arguments, in: database, user: String(decoding: $0, as: UTF8.self), logs: logs)
+        }
     }
 
     func mayCall(_ arguments: Arguments) -> CallPermission {

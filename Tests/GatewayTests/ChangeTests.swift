@@ -1,5 +1,7 @@
+import Commands
 import Gateway
 import Rows
+import ShardState
 import Testing
 
 /// What clients are told of changed keys.
@@ -10,6 +12,17 @@ import Testing
 
     private func invalidated(_ keys: String...) -> String {
         ">2\r\n$10\r\ninvalidate\r\n*\(keys.count)\r\n" + keys.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
+    }
+
+    @Test func noLoopHidesOnlyTheClientsOwnChanges() throws {
+        let client = try tracker("BCAST", "NOLOOP")
+        let (set, delete) = (Mutation.write(SetString(key: [97], value: [49])), Mutation.write(DeleteKeys(keys: [[97]])))
+        func told(of mutation: Mutation) throws -> Bool {
+            client.gateway.changed(KeyChanges([KeyChange(key: [97], events: [])], cause: KeyChanges.Cause(mutation)))
+            return try client.received() == invalidated("a")
+        }
+        #expect(try client.ask("DEL", "a") == ":0\r\n" && told(of: set) && told(of: delete))
+        #expect(try client.ask("SET", "a", "1") == "+OK\r\n" && !told(of: set) && told(of: set))
     }
 
     private func tracker(_ options: String...) throws -> TestClient {

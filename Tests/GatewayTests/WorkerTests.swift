@@ -39,10 +39,11 @@ import Testing
     }
 
     @Test func aClientThatHasClosedItsSideIsAnswered() throws {
-        try client.send(push)
+        try client.send(push + push)
         client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         try work()
-        #expect(try client.received() == ":12\r\n" && !client.isConnected)
+        try work()
+        #expect(try client.received() == ":12\r\n:24\r\n" && !client.isConnected)
     }
 
     @Test func rightsCountAsOfTheEndOfParsing() throws {

@@ -33,7 +33,7 @@ struct CountBits: ReadOperation {
         "Counts the bits of a value that are 1."
     ) {
         let key = try $0.key(1)
-        guard $0.count != 3, $0.count <= 5 else { throw RequestError.syntax }
+        guard $0.count <= 5 else { throw RequestError.syntax }
         return .read(CountBits(key: key, range: try ValueRange($0, from: 2)), .integer)
     }
 

@@ -234,4 +234,12 @@ struct CommandOptions {
         guard let unit = timeUnit() else { return nil }
         return try request.positiveTimeToLive(try next(), unit)
     }
+
+    /// The same for the fields of a hash, which may get 0.
+    mutating func fieldTimeToLive() throws(RequestError) -> TimeToLive? {
+        guard let unit = timeUnit() else { return nil }
+        let index: Int = try next()
+        guard try request.integer(index) >= 0 else { throw request.invalidTimeToLive }
+        return try request.timeToLive(index, unit)
+    }
 }

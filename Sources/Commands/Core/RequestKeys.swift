@@ -6,6 +6,15 @@ package struct RequestKeys {
     package private(set) var uses: [KeyUse] = []
     /// Patterns by which it reads further keys.
     package private(set) var patterns: [Bytes] = []
+    /// Those of the first uses, which the description's positions have given.
+    private var describedFlags: [[KeyPositions.Access]] = []
+
+    /// As Redis describes the use of a key.
+    package func flags(at index: Int) -> [KeyPositions.Access] {
+        guard index >= describedFlags.count else { return describedFlags[index].filter { $0 != .variable } }
+        let access: KeyUse.Access = uses[index].access
+        return access == .readWrite ? [.readWrite, .access, .update] : access == .write ? [.overwrite, .update] : [.readOnly, .access]
+    }
 
     /// `command` is nil for one that the gateway defines. If options decide on the keys, the parsed operation says which they are. A request that
     /// can't be parsed is never carried out, so the description's positions are enough.
@@ -15,7 +24,10 @@ package struct RequestKeys {
         let dependsOnOptions = isVariable || description.flags.contains(.movableKeys) && !runs.contains(where: \.isCounted)
         let operation = dependsOnOptions ? command.flatMap { try? CommandParser.unlimited.parse($0, arguments, in: .first).operation } : nil
         if !isVariable || operation == nil {
-            for run in runs { uses += run.indexes(in: arguments).map { KeyUse(key: arguments.copy($0), access: run.rights) } }
+            for run in runs {
+                uses += run.indexes(in: arguments).map { KeyUse(key: arguments.copy($0), access: run.rights) }
+                describedFlags += repeatElement(run.access, count: uses.count - describedFlags.count)
+            }
         }
         guard let operation else { return }
         patterns = operation.keyPatterns.filter { $0.contains(UInt8(ascii: "*")) }

@@ -67,7 +67,16 @@ package struct Restore: WriteOperation {
     package static let commands: [DataCommand] = .single(
         "restore", arity: -4, .slowWrite, keys: .one(.overwrite, .update), .generic, categories: [.keyspace, .dangerous], since: "2.6.0",
         complexity: "O(N)", "Creates a key from what DUMP has returned, here or in Redis."
-    ) { .write(try parse($0), .applied(.ok, else: .error("BUSYKEY Target key name already exists."))) }
+    ) { request in
+        do { return .write(try parse(request), .applied(.ok, else: keyExists)) } catch let refusal as PayloadRefusal {
+            // Redis looks at the key before the payload.
+            return .read(CountExisting(keys: [try request.key(1)]), .integer { $0 > 0 ? keyExists : .error(refusal.text) })
+        }
+    }
+
+    private static let keyExists: Reply = .error("BUSYKEY Target key name already exists.")
+
+    private struct PayloadRefusal: Error { let text: String }
 
     /// `RESTORE key milliseconds payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`
     private static func parse(_ request: CommandRequest) throws -> any WriteOperation {
@@ -85,7 +94,11 @@ package struct Restore: WriteOperation {
         guard number >= 0 else { throw RequestError("ERR Invalid TTL value, must be >= 0") }
         let timeToLive = number == 0 ? nil : given
         let collection: FlatCollection<[Bytes]>
-        switch try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) {
+        let value: RDBValue
+        do { value = try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) } catch  where !replaces {
+            throw PayloadRefusal(text: RequestError(thrown: error).text)
+        }
+        switch value {
         case .string(let value):
             try request.parser.checkValue(byteCount: value.count)
             return SetString(key: key, value: value, condition: replaces ? .always : .ifAbsent, timeToLive: timeToLive)

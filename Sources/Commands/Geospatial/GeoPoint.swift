@@ -59,6 +59,17 @@ struct GeoPoint: Hashable {
         return 2 * asin(sin(half) / cos(radians(latitude))) * 180 / .pi
     }
 
+    /// The mean of the points' directions from the middle of the earth.
+    init(middleOf points: [GeoPoint]) {
+        var (x, y, z): (Double, Double, Double) = (0, 0, 0)
+        for point in points {
+            let (longitude, latitude): (Double, Double) = (Self.radians(point.longitude), Self.radians(point.latitude))
+            (x, y, z) = (x + cos(latitude) * cos(longitude), y + cos(latitude) * sin(longitude), z + sin(latitude))
+        }
+        let latitude: Double = atan2(z, (x * x + y * y).squareRoot()) * 180 / .pi
+        self.init(longitude: atan2(y, x) * 180 / .pi, latitude: min(max(latitude, -Self.latitudeMax), Self.latitudeMax))
+    }
+
     private static func radians(_ degrees: Double) -> Double { degrees * (.pi / 180) }
 
     /// The geohash that other programs use: 11 letters, for latitudes from pole to pole.

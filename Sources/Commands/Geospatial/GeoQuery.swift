@@ -11,6 +11,8 @@ struct GeoQuery: Equatable, Sendable {
     enum Area: Equatable {
         case circle(radius: Double)
         case box(width: Double, height: Double)
+        /// The corners. The query's center lies among them.
+        case polygon([GeoPoint])
     }
 
     /// The numbers are part of the byte form.
@@ -33,22 +35,24 @@ struct GeoQuery: Equatable, Sendable {
     /// The search stops at `countMax` matches, even if there are nearer ones.
     var takesAny: Bool = false
 
-    /// The numbers that its center and its area do not use are 0. A member follows as a string.
+    /// The numbers that its center and its area do not use are 0. A member or the corners of a polygon follow as a string.
     mutating func operands(_ coder: inout OperandCoder) {
         var (member, longitude, latitude) = (Bytes?.none, Score(0), Score(0))
         switch center {
         case .point(let point): (longitude, latitude) = (Score(point.longitude), Score(point.latitude))
         case .member(let name): member = name
         }
-        var (isBox, across, up) =
+        var (shape, across, up): (UInt8, Score, Score) =
             switch area {
-            case .circle(let radius): (false, Score(radius), Score(0))
-            case .box(let width, let height): (true, Score(width), Score(height))
+            case .circle(let radius): (0, Score(radius), Score(0))
+            case .box(let width, let height): (1, Score(width), Score(height))
+            case .polygon(let corners): (2, Score(Double(corners.count)), Score(0))
             }
+        if case .polygon(let corners) = area { member = corners.flatMap { Score($0.longitude).bytes + Score($0.latitude).bytes } }
         coder.key(&key, .read)
         coder.score(&longitude)
         coder.score(&latitude)
-        coder.flag(&isBox)
+        coder.number(&shape)
         coder.score(&across)
         coder.score(&up)
         coder.choice(&order)
@@ -57,8 +61,17 @@ struct GeoQuery: Equatable, Sendable {
         coder.trailingString(&member)
         let point = GeoPoint(longitude: longitude.number, latitude: latitude.number)
         coder.require(point.isValid && across.number >= 0 && up.number >= 0 && countMax > 0, "a geospatial search")
+        guard shape < 2 else {
+            let bytes: Bytes = member ?? []
+            func number(at offset: Int) -> Double { Double(bitPattern: bytes.orderedNumber(at: offset)) }
+            let corners: [GeoPoint] = stride(from: 0, to: bytes.count, by: 16).map {
+                GeoPoint(longitude: number(at: $0), latitude: number(at: $0 + 8))
+            }
+            coder.require(shape == 2 && corners.count >= 3 && corners.allSatisfy(\.isValid), "a polygon")
+            return (center, area) = (.point(point), .polygon(corners))
+        }
         center = member.map(Center.member) ?? .point(point)
-        area = isBox ? .box(width: across.number, height: up.number) : .circle(radius: across.number)
+        area = shape == 1 ? .box(width: across.number, height: up.number) : .circle(radius: across.number)
     }
 
     func matches(in rows: some ReadableRows, candidatesMax: Int = .max) throws -> Result<[Match], CommandFailure> {
@@ -99,18 +112,29 @@ extension GeoQuery.Area {
             guard GeoPoint.distance(center.latitude, point.latitude) <= height / 2 else { return nil }
             let across = GeoPoint(longitude: center.longitude, latitude: point.latitude).distance(to: point)
             return across <= width / 2 ? center.distance(to: point) : nil
+        case .polygon(let corners):
+            // A point is inside if a line from it to the east crosses an odd number of edges.
+            let crossings: Int = zip(corners, corners.dropFirst() + corners.prefix(1)).count { one, two in
+                guard (one.latitude > point.latitude) != (two.latitude > point.latitude) else { return false }
+                let share: Double = (point.latitude - one.latitude) / (two.latitude - one.latitude)
+                return point.longitude < one.longitude + share * (two.longitude - one.longitude)
+            }
+            return crossings.isMultiple(of: 2) ? nil : center.distance(to: point)
         }
     }
 
     /// Cells that cover the area.
     func cells(around center: GeoPoint) -> [GeoCell] {
-        let (across, up) =
+        func degrees(_ across: Double, _ up: Double) -> (Double, Double) {
+            (GeoPoint.degrees(across, alongParallel: abs(center.latitude) + GeoPoint.degrees(up)), GeoPoint.degrees(up))
+        }
+        let (width, height): (Double, Double) =
             switch self {
-            case .circle(let radius): (radius, radius)
-            case .box(let width, let height): (width / 2, height / 2)
+            case .circle(let radius): degrees(radius, radius)
+            case .box(let width, let height): degrees(width / 2, height / 2)
+            case .polygon(let corners):
+                corners.reduce((0, 0)) { (max($0.0, abs($1.longitude - center.longitude)), max($0.1, abs($1.latitude - center.latitude))) }
             }
-        let height = GeoPoint.degrees(up)
-        let width = GeoPoint.degrees(across, alongParallel: abs(center.latitude) + height)
         // A cell and its neighbours cover whatever is no farther away than a cell is wide and high.
         var steps = GeoCell.stepsMax
         while steps > 0, 2 * GeoPoint.longitudeMax / Double(1 << steps) < width || 2 * GeoPoint.latitudeMax / Double(1 << steps) < height {

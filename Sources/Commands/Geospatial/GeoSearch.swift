@@ -125,6 +125,10 @@ private struct GeoRequest {
             try takeArea(from: &options, isBox: false)
         }
         while options.hasMore { try takeOption(from: &options, syntax, takesStoreOption: takesStoreOption) }
+        if case .polygon(let corners)? = area {
+            guard center == nil else { throw RequestError.syntax }
+            center = .point(GeoPoint(middleOf: corners))
+        }
         guard let center else { throw RequestError("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for \(request.name)") }
         guard let area else { throw RequestError("ERR exactly one of BYRADIUS and BYBOX can be specified for \(request.name)") }
         guard !query.takesAny || hasCount else { throw RequestError("ERR the ANY argument requires COUNT argument") }
@@ -151,10 +155,22 @@ private struct GeoRequest {
         case "STOREDIST" where takesStoreOption: (destination, storesDistance) = (try options.key(), true)
         case "FROMMEMBER" where center == nil: center = .member(try options.bytes())
         case "FROMLONLAT" where center == nil && options.remainingCount >= 2: center = .point(try options.point())
+        case "BYPOLYGON" where area == nil && options.hasMore && !takesStoreOption: try takePolygon(from: &options)
         case "BYRADIUS" where area == nil && options.remainingCount >= 2: try takeArea(from: &options, isBox: false)
         case "BYBOX" where area == nil && options.remainingCount >= 3: try takeArea(from: &options, isBox: true)
         default: throw RequestError.syntax
         }
+    }
+
+    /// `count longitude latitude …`
+    private mutating func takePolygon(from options: inout CommandOptions) throws {
+        let count: Int64 = try options.integer(from: .min, else: "ERR invalid number of vertices")
+        guard count >= 3, count <= options.remainingCount / 2 else {
+            throw RequestError("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
+        }
+        // Each candidate is held against every edge.
+        guard count <= 1024 else { throw RequestError("ERR a polygon may have 1024 vertices: simplify it") }
+        area = .polygon(try (0..<count).map { _ in try options.point() })
     }
 
     /// `radius unit` or `width height unit`

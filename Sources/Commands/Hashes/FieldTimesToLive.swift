@@ -27,6 +27,9 @@ struct HashExpire: WriteOperation {
             guard try request.integer(2) >= 0 else { throw RequestError("ERR invalid expire time, must be >= 0") }
             var options = request.options(from: 3)
             let condition: ExpiryCondition? = options.take(["NX": .ifNone, "XX": .ifAny, "GT": .ifLater, "LT": .ifEarlier])
+            guard condition == nil || options.take(["NX": 0, "XX": 0, "GT": 0, "LT": 0]) == nil else {
+                throw RequestError("ERR NX and XX, GT or LT options at the same time are not compatible")
+            }
             let (key, fields) = try request.keyAndFields(at: options.index)
             return .write(HashExpire(key: key, timeToLive: timeToLive, condition: condition ?? .always, fields: fields), .integers)
         }
@@ -56,7 +59,7 @@ struct HashExpire: WriteOperation {
         return .integers(results)
     }
 
-    func events(for key: Key) -> [KeyEvent] { [.hash("hexpire")] }
+    func events(for key: Key) -> [KeyEvent] { [timeToLive.fieldEvent] }
 }
 
 /// Removes the TTL of fields. Returns 1 for each that had one.
@@ -107,7 +110,7 @@ struct HashGetAndExpire: WriteOperation {
         "Returns the values of fields after setting when they expire."
     ) {
         var options = $0.options(from: 2)
-        let timeToLive = options.take("PERSIST") ? .unlimited : try options.timeToLive()
+        let timeToLive = options.take("PERSIST") ? .unlimited : try options.fieldTimeToLive()
         let (key, fields) = try $0.keyAndFields(at: options.index)
         guard let timeToLive else { return .read(GetMembers(key: key, kind: .hash, members: fields), .values) }
         return .write(HashGetAndExpire(key: key, timeToLive: timeToLive, fields: fields), .values)
@@ -135,7 +138,7 @@ struct HashGetAndExpire: WriteOperation {
         return .values(values)
     }
 
-    func events(for key: Key) -> [KeyEvent] { [.hash("hexpire")] }
+    func events(for key: Key) -> [KeyEvent] { [timeToLive == .unlimited ? .hash("hpersist") : timeToLive.fieldEvent] }
 }
 
 /// Sets fields with a TTL. Returns 0 if the condition does not hold, and otherwise 1.
@@ -154,9 +157,12 @@ struct HashSetWithTTL: WriteOperation {
         var (set, options) = (HashSetWithTTL(), $0.options(from: 2))
         while options.hasMore, !$0.isWord(options.index, "FIELDS") {
             if let condition: ExistenceCondition = options.take(["FNX": .ifNoneExists, "FXX": .ifAllExist]) {
+                guard set.condition == .always || set.condition == condition else { throw RequestError.syntax }
                 set.condition = condition
             } else if !set.keyCondition.take(from: &options) {
-                guard let option = options.take("KEEPTTL") ? .unchanged : try options.timeToLive() else { throw RequestError.syntax }
+                guard set.timeToLive == .unlimited, let option = options.take("KEEPTTL") ? .unchanged : try options.fieldTimeToLive() else {
+                    throw RequestError.syntax
+                }
                 set.timeToLive = option
             }
         }
@@ -200,7 +206,9 @@ struct HashSetWithTTL: WriteOperation {
             && condition.holds(for: fieldsAndValues.inPairs) { try rows.member($0.0, of: hash) != nil }
     }
 
-    func events(for key: Key) -> [KeyEvent] { [.hash("hset")] + (timeToLive == .unlimited ? [] : [.hash("hexpire")]) }
+    func events(for key: Key) -> [KeyEvent] {
+        [.hash("hset")] + (timeToLive == .unlimited || timeToLive == .unchanged ? [] : [timeToLive.fieldEvent])
+    }
 }
 
 /// Returns for each field its TTL or its expiry time, in milliseconds.
@@ -243,6 +251,10 @@ struct HashTimes: ReadOperation {
                 return Int64(clamping: isInstant ? time : time - min(time, now))
             })
     }
+}
+
+extension TimeToLive {
+    fileprivate var fieldEvent: KeyEvent { .hash(self == .milliseconds(0) || self == .until(0) ? "hexpired" : "hexpire") }
 }
 
 extension HashExpire: SlicedWrite {

@@ -1,8 +1,8 @@
-import Rows
+package import Rows
 
 /// Estimates how many different elements it has seen, to within 1 %, in at most 12 KiB. The value of a key has Redis's form, so `DUMP` and `GET` can
 /// carry it there and back.
-struct HyperLogLog: Hashable {
+package struct HyperLogLog: Hashable {
     private static let indexBits: Int = 14
     private static let registerCount: Int = 1 << indexBits
     /// The bits of a hash that a register counts.
@@ -102,7 +102,7 @@ extension HyperLogLog {
     private static let name: Bytes = Bytes("HYLL".utf8)
 
     /// Nil if the bytes have another form.
-    init?(_ bytes: Bytes) {
+    package init?(_ bytes: Bytes) {
         guard bytes.count >= Self.headerBytes, bytes.starts(with: Self.name), let form = Form(rawValue: bytes[4]) else { return nil }
         let body = bytes[Self.headerBytes...]
         switch form {

@@ -98,6 +98,8 @@ struct Sort: ReadOperation {
             entries.sort { isDescending ? $1.precedes($0) : $0.precedes($1) }
             elements = entries.map(\.element)
         }
+        // Release 0.2.0 does not reverse a list that is not sorted.
+        if collection?.kind == .list, isUnsorted, isDescending, !context.isSecondLevel { elements.reverse() }
         var answer = BoundedAnswer()
         for element in elements[kept(of: elements.count)] {
             let fits: Bool = try forEachResult(of: element, in: rows, context) { result in

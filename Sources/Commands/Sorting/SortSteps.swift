@@ -68,7 +68,7 @@ struct SortSteps {
             return try progress.page(of: range, source, in: rows, work: Work.write + (sort.weightPattern.isEmpty ? 0 : 2 * Work.lookUp))
         }
         var range: ElementRange = ElementRange(under: [Self.tag])
-        range.isReversed = isSorted && sort.isDescending
+        range.isReversed = (isSorted || source.kind == .list) && sort.isDescending
         return try progress.page(
             of: range, list, in: rows, work: 2 * Work.write + sort.resultPatterns.count * (2 * Work.lookUp + Work.write))
     }

@@ -212,6 +212,8 @@ struct GroupClaimNext: WriteOperation {
             case .removed: removed.append(id.text)
             }
         }
+        // Release 0.2.0 knows a consumer only once it has claimed something.
+        if !context.isSecondLevel { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
         try open.stream.finish(in: &rows, slot: context.slot)
         return .items([.value((pending.first?.streamID ?? .zero).text), .items(claimed), .values(removed)])
     }

@@ -4,21 +4,28 @@ import Rows
 extension ReadableRows {
     /// `countMax` limits the entries, and the pending entries of each consumer. Nil if they are too large for an answer.
     func wholeStream(_ stream: Collection, countMax: Int = .max) throws -> WholeStream? {
+        var (entries, byteCount): ([WholeStream.Entry], Int) = ([], 0)
+        try forEachElement(in: StreamSubkey.entries, of: stream) {
+            entries.append(WholeStream.Entry(id: $0.streamID, fields: StreamFields.fields($0.value)))
+            byteCount += $0.streamEntryByteCount
+            return entries.count < countMax && byteCount <= Outcome.bytesMax
+        }
+        var whole: WholeStream? = try streamWithoutEntries(stream, countMax: countMax, bytesMax: Outcome.bytesMax - byteCount)
+        whole?.entries = entries
+        return whole
+    }
+
+    func streamWithoutEntries(_ stream: Collection, countMax: Int = .max, bytesMax: Int = .max) throws -> WholeStream? {
         let state = stream.streamState
         var whole = WholeStream(last: state.last, removed: state.removed, addedCount: state.addedCount)
         var byteCount = 0
-        try forEachElement(in: StreamSubkey.entries, of: stream) {
-            whole.entries.append(WholeStream.Entry(id: $0.streamID, fields: StreamFields.fields($0.value)))
-            byteCount += $0.streamEntryByteCount
-            return whole.entries.count < countMax && byteCount <= Outcome.bytesMax
-        }
         whole.groups = try groups(of: stream).map { name, group in
             let consumers = try consumers(of: name, in: stream).map { consumer, state in
                 var pending: [WholeStream.Delivery] = []
                 try forEachPending(of: name, consumer, in: stream) { id, delivery in
                     pending.append(WholeStream.Delivery(id: id, time: delivery.time, count: delivery.count))
                     byteCount += 64
-                    return pending.count < countMax && byteCount <= Outcome.bytesMax
+                    return pending.count < countMax && byteCount <= bytesMax
                 }
                 return WholeStream.Consumer(
                     name: consumer, seenAt: state.seenAt, activeAt: state.activeAt, pendingCount: state.pendingCount, pending: pending)
@@ -26,7 +33,7 @@ extension ReadableRows {
             return WholeStream.Group(
                 name: name, last: group.last, readCount: group.readCount, lag: try lag(of: group, in: stream), consumers: consumers)
         }
-        return byteCount <= Outcome.bytesMax ? whole : nil
+        return byteCount <= bytesMax ? whole : nil
     }
 }
 

@@ -5,6 +5,7 @@ package enum ACLDenial: Hashable, Sendable {
     case command(String)
     case key([UInt8])
     case channel([UInt8])
+    case database(Int64)
 
     /// The answer of `ACL DRYRUN`, in Redis's words.
     func explanation(for user: String) -> String {
@@ -12,12 +13,14 @@ package enum ACLDenial: Hashable, Sendable {
         case .command(let name): "User \(user) has no permissions to run the '\(name)' command"
         case .key(let key): "User \(user) has no permissions to access the '\(String(decoding: key, as: UTF8.self))' key"
         case .channel(let name): "User \(user) has no permissions to access the '\(String(decoding: name, as: UTF8.self))' channel"
+        case .database(let number): "User \(user) has no permissions to access database \(number)"
         }
     }
 
     func error(for user: String) -> RequestError {
         switch self {
         case .command: RequestError("NOPERM \(explanation(for: user))")
+        case .database: RequestError("NOPERM No permissions to access database")
         case .key: RequestError("NOPERM No permissions to access a key")
         case .channel: RequestError("NOPERM No permissions to access a channel")
         }
@@ -26,6 +29,7 @@ package enum ACLDenial: Hashable, Sendable {
     var logged: (reason: ACLLog.Reason, object: String) {
         switch self {
         case .command(let name): (.command, name)
+        case .database(let number): (.database, String(number))
         case .key(let key): (.key, String(decoding: key.prefix(128), as: UTF8.self))
         case .channel(let name): (.channel, String(decoding: name.prefix(128), as: UTF8.self))
         }

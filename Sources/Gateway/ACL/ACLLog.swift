@@ -2,7 +2,7 @@ import NIOCore
 
 /// What was refused lately, for `ACL LOG`.
 struct ACLLog {
-    enum Reason: String { case authentication = "auth", command, key, channel }
+    enum Reason: String { case authentication = "auth", command, key, channel, database }
     enum Context: String { case alone = "toplevel", transaction = "multi", script = "lua" }
 
     struct Entry {

@@ -21,6 +21,8 @@ struct ACLSelector: Hashable, Sendable {
     /// Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.
     private(set) var allowsAllKeys = false
     private var channels: [String] = []
+    /// Nil allows all.
+    private var databases: Set<Int64>?
 
     static let everything: ACLSelector = ACLSelector(
         commands: allCommands, commandRules: ["+@all"], keys: [.all], allowsAllKeys: true, channels: ["*"])
@@ -30,14 +32,18 @@ struct ACLSelector: Hashable, Sendable {
     var keyText: String { keys.map(\.rule).joined(separator: " ") }
     var channelText: String { channels.map { "&" + $0 }.joined(separator: " ") }
 
+    private var databaseText: String? {
+        databases.map { $0.isEmpty ? "resetdbs" : "db=" + $0.sorted().map(String.init).joined(separator: ",") }
+    }
+
     var text: String {
         // A list of channels says that it is complete.
-        let parts = [keyText, allowsAllChannels ? "" : "resetchannels", channelText, commandText]
+        let parts = [keyText, allowsAllChannels ? "" : "resetchannels", channelText, databaseText ?? "", commandText]
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
     private var allowsAllChannels: Bool { channels == ["*"] }
-    var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels }
+    var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && databases == nil }
 
     // MARK: - Rules
 
@@ -51,6 +57,12 @@ struct ACLSelector: Hashable, Sendable {
         case ("resetkeys", _): (keys, allowsAllKeys) = ([], false)
         case ("allchannels", _), ("&*", _): channels = ["*"]
         case ("resetchannels", _): channels = []
+        case ("alldbs", _): databases = nil
+        case ("resetdbs", _): databases = []
+        case _ where word.hasPrefix("db="):
+            let numbers: [Int64?] = word.dropFirst(3).split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) }
+            guard numbers.allSatisfy({ $0 ?? -1 >= 0 }) else { throw RuleProblem("write db=0,1 with the numbers of databases") }
+            databases = Set(numbers.compactMap(\.self))
         case (_, "+"), (_, "-"): try allow(rest.lowercased(), rule.first == "+")
         case (_, "~"): try allowKeys(rest, .readWrite)
         case (_, "%"):
@@ -71,9 +83,11 @@ struct ACLSelector: Hashable, Sendable {
         let affected: [CommandSpecification]
         if subject.hasPrefix("@"), let category = CommandDescription.Category(rawValue: String(subject.dropFirst())) {
             affected = CommandTable.withSubcommands.filter { $0.categories.contains(category) }
-        } else {
-            guard let command = CommandTable.named(subject) else { throw RuleProblem("there is no such command or category") }
+        } else if let command = CommandTable.named(subject) {
             affected = [command] + command.subcommands
+        } else {
+            guard ForeignCommands.contains(subject) else { throw RuleProblem("there is no such command or category") }
+            affected = []
         }
         let identifiers = affected.map(ObjectIdentifier.init)
         if isAllowed { commands.formUnion(identifiers) } else { commands.subtract(identifiers) }
@@ -99,9 +113,12 @@ struct ACLSelector: Hashable, Sendable {
     // MARK: - Checks
 
     /// Nil if the request is allowed.
-    func denial(of command: CommandSpecification, _ arguments: Arguments) -> ACLDenial? {
+    func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         // These are how a connection begins and ends.
         guard commands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth) else { return .command(command.name) }
+        if let databases, let denied = Self.databases(of: command, arguments, in: database).first(where: { !databases.contains($0) }) {
+            return .database(denied)
+        }
         if !allowsAllKeys {
             let used = command.usedKeys(arguments)
             if let denied = used.uses.first(where: { !allows($0.key, $0.access) }) { return .key(denied.key) }
@@ -114,6 +131,18 @@ struct ACLSelector: Hashable, Sendable {
             for index in names where !allowsChannel(arguments.copy(index), isPattern: isPattern) { return .channel(arguments.copy(index)) }
         }
         return nil
+    }
+
+    /// A number that can't be read gets its error from the command.
+    private static func databases(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> [Int64] {
+        let own: [Int64] = [Int64(database.number)]
+        switch command.name {
+        case "select", "swapdb": return (1..<arguments.count).compactMap(arguments.integer)
+        case "flushall": return Array(0..<Int64(Database.count))
+        case "move": return own + [arguments.integer(2)].compactMap(\.self)
+        case "copy": return own + (4..<max(arguments.count, 4)).filter { arguments.isWord($0 - 1, "DB") }.compactMap(arguments.integer)
+        default: return command.data != nil || command.name == "watch" ? own : []
+        }
     }
 
     func allows(_ key: [UInt8], _ use: KeyUse.Access) -> Bool {

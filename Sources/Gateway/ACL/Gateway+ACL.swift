@@ -11,7 +11,7 @@ extension Gateway {
     package func use(_ users: Users) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
             { [weak self] in self?.refused($0.logged.reason, $0.logged.object, nil, user: $1, in: .script) }, eventLoop: eventLoop)
-        scripts.engine?.use(users) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
+        scripts.engine?.use(users, of: shared) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
         onEveryLoop { $0.follow(users) }
     }
 
@@ -70,7 +70,7 @@ extension Gateway {
         -> RequestError?
     {
         guard let user = client.user else { return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH Authentication required.") }
-        guard let denial = user.denial(of: command, arguments) else { return nil }
+        guard let denial = user.denial(of: command, arguments, in: client.database) else { return nil }
         let (reason, object) = denial.logged
         refused(reason, object, client, in: context)
         return denial.error(for: user.name)
@@ -98,7 +98,7 @@ extension Gateway {
         switch reason {
         case .authentication: counters.refusedAuthentications += 1
         case .command: counters.refusedCommands += 1
-        case .key: counters.refusedKeys += 1
+        case .key, .database: counters.refusedKeys += 1
         case .channel: counters.refusedChannels += 1
         }
         let (name, line) = (user ?? client?.user?.name ?? "default", client?.line(at: eventLoop.now) ?? "")

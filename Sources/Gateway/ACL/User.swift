@@ -1,5 +1,6 @@
 import Crypto
 import RESP
+import Rows
 
 /// An ACL user. It is immutable: a change of the rules makes a new one.
 package final class User: Sendable {
@@ -13,6 +14,12 @@ package final class User: Sendable {
     /// One selector has to allow the whole request. The first one is the root selector, which always exists.
     let selectors: [ACLSelector]
     let isUnrestricted: Bool
+
+    var definition: UserDefinition {
+        UserDefinition(
+            name: name, isOn: isOn, hasNoPassword: hasNoPassword, passwords: passwords, root: selectors[0],
+            selectors: Array(selectors.dropFirst()))
+    }
 
     init(_ definition: UserDefinition) {
         name = definition.name
@@ -32,11 +39,11 @@ package final class User: Sendable {
     }
 
     /// Nil if the request is allowed.
-    func denial(of command: CommandSpecification, _ arguments: Arguments) -> ACLDenial? {
+    func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         guard !isUnrestricted else { return nil }
         var denials: [ACLDenial] = []
         for selector in selectors {
-            guard let denial = selector.denial(of: command, arguments) else { return nil }
+            guard let denial = selector.denial(of: command, arguments, in: database) else { return nil }
             denials.append(denial)
         }
         // If a selector allows the command, the error names the denied key or channel.
@@ -108,6 +115,42 @@ struct UserDefinition {
     private mutating func change(_ hash: String, adds: Bool) {
         passwords.removeAll { $0 == hash }
         if adds { (hasNoPassword, passwords) = (false, passwords + [hash]) }
+    }
+}
+
+extension UserDefinition {
+    /// A server writes at least one of these into each line.
+    private static let wordsOfServers: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
+
+    /// `user NAME RULE …`
+    init(line: some StringProtocol) throws(RuleProblem) {
+        let words: [String] = Self.joiningSelectors(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
+        guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
+        self.init(name: words[1])
+        for word in words.dropFirst(2) {
+            do throws(RuleProblem) { try apply(word) } catch {
+                // A password does not belong into a log.
+                let shown: String = "><".contains(word.first ?? " ") ? "\(word.prefix(1))…" : word
+                throw RuleProblem("user \(name): '\(shown)': \(error.text)")
+            }
+        }
+        // Such a user can't log in, which is a slip if a person has written the line.
+        if isOn, !hasNoPassword, passwords.isEmpty, Self.wordsOfServers.isDisjoint(with: words) {
+            throw RuleProblem("user \(name) is on and has no password: write one as #HASH, or nopass, or off")
+        }
+    }
+
+    /// A selector in parentheses becomes one word.
+    static func joiningSelectors(_ parts: [String]) -> [String] {
+        var words: [String] = []
+        for part in parts {
+            if let last = words.last, last.hasPrefix("("), !last.hasSuffix(")") {
+                words[words.count - 1] = last + " " + part
+            } else {
+                words.append(part)
+            }
+        }
+        return words
     }
 }
 

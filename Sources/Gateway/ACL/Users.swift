@@ -18,42 +18,24 @@ package struct Users: Sendable {
     package init(text: String) throws(UsersProblem) {
         var users: [String: User] = [:]
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
-            let words = Self.words(String(line))
-            guard let first = words.first, !first.hasPrefix("#") else { continue }
-            guard first.lowercased() == "user", words.count > 1 else {
-                throw UsersProblem(line: index + 1, text: "a user's line begins with: user NAME")
+            guard let first = line.first(where: { !$0.isWhitespace }), first != "#" else { continue }
+            let definition: UserDefinition
+            do throws(RuleProblem) { definition = try UserDefinition(line: line) } catch {
+                throw UsersProblem(line: index + 1, text: error.text)
             }
-            var definition = UserDefinition(name: words[1])
-            for word in words.dropFirst(2) {
-                do throws(RuleProblem) { try definition.apply(word) } catch {
-                    // A password does not belong into a log.
-                    let shown = "><".contains(word.first ?? " ") ? "\(word.prefix(1))…" : word
-                    throw UsersProblem(line: index + 1, text: "user \(words[1]): '\(shown)': \(error.text)")
-                }
-            }
-            if definition.isOn, !definition.hasNoPassword, definition.passwords.isEmpty {
-                throw UsersProblem(
-                    line: index + 1, text: "user \(words[1]) is on and has no password: write one as #HASH, or nopass, or off")
-            }
-            guard users.updateValue(User(definition), forKey: words[1]) == nil else {
-                throw UsersProblem(line: index + 1, text: "user \(words[1]) has a line already")
+            guard users.updateValue(User(definition), forKey: definition.name) == nil else {
+                throw UsersProblem(line: index + 1, text: "user \(definition.name) has a line already")
             }
         }
         if users["default"] == nil { users["default"] = User(UserDefinition(name: "default")) }
         self.init(users, isOpen: false)
     }
 
-    /// Splits at blanks. A selector in parentheses stays one word.
-    private static func words(_ line: String) -> [String] {
-        var words: [String] = []
-        for word in line.split(whereSeparator: { $0 == " " || $0 == "\t" }) {
-            if let last = words.last, last.hasPrefix("("), !last.hasSuffix(")") {
-                words[words.count - 1] = last + " " + word
-            } else {
-                words.append(String(word))
-            }
-        }
-        return words
+    /// Nil deletes a user.
+    func replacing(_ changed: [String: User?]) -> Users {
+        var users: [String: User] = byName
+        for (name, user) in changed { users[name] = user }
+        return Users(users, isOpen: false)
     }
 
     /// By name, with `default` first.

@@ -1,4 +1,8 @@
+import Commands
+import Replica
 package import Rows
+import ShardState
+import Synchronization
 
 /// Keyspace notifications and invalidations. Every node learns of every change, and notifies its own clients.
 extension Gateway {
@@ -15,7 +19,24 @@ extension Gateway {
                 clients.tracking.forgetKeys()
                 for client in clients.tracking.modes.keys.sorted() { clients.invalidate(nil, for: client) }
             }
-            clients.invalidate(changes?.changes.map(\.key) ?? [])
+            let writer: UInt64? = changes.flatMap { clients.tracking.ownWrites.takeWriter(of: $0) }
+            clients.invalidate(changes?.changes.map(\.key) ?? [], by: writer)
+        }
+    }
+
+    /// For a client with `NOLOOP`. Returns the key of a write of which it will not be told.
+    func willWrite(_ mutation: Mutation, _ client: ClientState) -> Key? {
+        guard case .write = mutation, case let keys = mutation.keys.all, keys.count == 1 else { return nil }
+        shared.clients.withLock { $0.tracking.ownWrites.add(mutation, of: keys[0], by: client.id) }
+        return keys[0]
+    }
+
+    /// If the write has failed, an equal one of another client may have been taken for it.
+    func hasWritten(_ key: Key, _ reply: ServiceReply, _ client: ClientState) {
+        guard case .failed = reply else { return }
+        withClients { clients in
+            clients.tracking.ownWrites.forget(key)
+            clients.invalidate([key], for: client.id)
         }
     }
 

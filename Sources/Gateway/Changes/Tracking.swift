@@ -20,6 +20,8 @@ struct Tracking {
         var redirect: UInt64?
         /// Set by `CLIENT CACHING`, for the next command.
         var isNextCached: Bool?
+        /// `NOLOOP`
+        var ignoresOwnWrites: Bool = false
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
     }
@@ -31,11 +33,14 @@ struct Tracking {
     /// The users of those clients that may not use all keys.
     private var restrictions: [UInt64: User] = [:]
 
+    var ownWrites: OwnWrites = OwnWrites()
+
     var keyCount: Int { readers.count }
 
     /// Nil ends the client's tracking. Its keys go when they change next, or make room for others.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
         modes[client] = mode
+        if modes.isEmpty { ownWrites = OwnWrites() }
         restrictions[client] = mode != nil && user?.mayUseAllKeys == false ? user : nil
         broadcasts[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
     }
@@ -58,15 +63,18 @@ struct Tracking {
         return changed
     }
 
-    /// Returns the invalidations for these keys. A client gets them only for keys that its user may use.
-    mutating func changed(_ keys: [[UInt8]]) -> [(client: UInt64, keys: [[UInt8]])] {
+    /// Returns the invalidations for these keys. A client gets them only for keys that its user may use. The `writer` gets none, and goes on
+    /// tracking the keys, since it may have cached what it has written.
+    mutating func changed(_ keys: [[UInt8]], by writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {
-            for client in readers.removeValue(forKey: key) ?? [] where broadcasts[client] == nil { read[client, default: []].append(key) }
+            for client in readers.removeValue(forKey: key) ?? [] where broadcasts[client] == nil {
+                if client == writer { readers[key] = [client] } else { read[client, default: []].append(key) }
+            }
         }
         var told = read.map { (client: $0.key, keys: $0.value) }
         // As in Redis, each prefix has a message of its own.
-        for (client, prefixes) in broadcasts {
+        for (client, prefixes) in broadcasts where client != writer {
             for prefix in prefixes {
                 let named = keys.filter { $0.starts(with: prefix) }
                 if !named.isEmpty { told.append((client, named)) }
@@ -80,5 +88,5 @@ struct Tracking {
         }
     }
 
-    mutating func forgetKeys() { readers = [:] }
+    mutating func forgetKeys() { (readers, ownWrites) = ([:], OwnWrites()) }
 }

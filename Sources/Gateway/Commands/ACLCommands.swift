@@ -1,6 +1,7 @@
 import Commands
 import NIOCore
 import RESP
+import Routing
 import Synchronization
 
 /// `AUTH` and `ACL`.
@@ -25,17 +26,19 @@ enum ACLCommands {
             }
             return .reply(.array(CommandTable.withSubcommands.filter { $0.categories.contains(category) }.map { .text($0.name) }))
         },
-        refused("acl|deluser"),
+        change("acl|deluser", arity: -3, "Deletes users on all nodes, and closes their connections.") { arguments in
+            .delete(names: (2..<arguments.count).map(arguments.text))
+        },
         // `ACL DRYRUN user command argument …`
         CommandSpecification(
             "acl|dryrun", arity: -4, .administrative, .server, since: "7.0.0", "Says whether a user may do something, without doing it."
-        ) { arguments, _, gateway in
+        ) { arguments, client, gateway in
             guard let user = gateway.users[arguments.text(2)] else { throw RequestError("ERR User '\(arguments.prefix(2))' not found") }
             let request = arguments.dropFirst(3)
             guard let command = try CommandTable.command(of: request) else {
                 throw RequestError("ERR Command '\(arguments.prefix(3))' not found")
             }
-            return .reply(user.denial(of: command, request).map { .text($0.explanation(for: user.name)) } ?? .ok)
+            return .reply(user.denial(of: command, request, in: client.database).map { .text($0.explanation(for: user.name)) } ?? .ok)
         },
         // `ACL GENPASS [bits]`
         CommandSpecification(
@@ -58,7 +61,13 @@ enum ACLCommands {
         ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.text) })) },
         CommandSpecification(
             "acl|log", arity: -2, .administrative, .server, since: "6.0.0", "Lists what this node has refused lately.", handler: log),
-        refused("acl|setuser"),
+        change("acl|load", arity: 2, "Takes back what SETUSER and DELUSER have done, so that the files hold.") { _ in .reload },
+        CommandSpecification(
+            "acl|save", arity: 2, .administrative, .server, since: "6.0.0", "Answers OK: changes of users are durable at once."
+        ) { _, _, _ in .reply(.ok) },
+        change("acl|setuser", arity: -3, "Creates or changes a user on all nodes.") { arguments in
+            .set(name: try text(arguments, 2), rules: try (3..<arguments.count).map { try rule(arguments, $0) })
+        },
         CommandSpecification(
             "acl|users", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users' names."
         ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.name) })) },
@@ -67,10 +76,32 @@ enum ACLCommands {
         ) { _, client, _ in .reply(.text(client.user?.name ?? "default")) },
     ]
 
-    private static func refused(_ name: String) -> CommandSpecification {
-        CommandSpecification(name, arity: -3, .administrative, .server, since: "6.0.0", "Refused: users are defined in the cluster file.") {
-            _, _, _ in .error("ERR users are defined in the cluster file, the same for all nodes: change them there")
+    /// The client's next request waits for the reply, since it may be an `AUTH`.
+    private static func change(
+        _ name: String, arity: Int, _ summary: String, request: @escaping @Sendable (Arguments) throws -> UsersRequest
+    )
+        -> CommandSpecification
+    {
+        CommandSpecification(name, arity: arity, .administrative, .server, since: "6.0.0", summary) { arguments, _, gateway in
+            guard (0..<arguments.count).reduce(0, { $0 + arguments[$1].count + 1 }) <= 64 << 10 else {
+                throw RequestError("ERR a change of users may have 65536 bytes: split it")
+            }
+            let request: UsersRequest = try request(arguments)
+            return .gathering { reply in gateway.service.administer(.node(.users(request))) { reply(Reply($0)) } }
         }
+    }
+
+    private static func text(_ arguments: Arguments, _ index: Int) throws -> String {
+        guard let text = String(validating: arguments[index], as: UTF8.self), !text.utf8.contains(0) else {
+            throw RequestError("ERR the names and rules of users are text in UTF-8")
+        }
+        return text
+    }
+
+    /// A password may have any bytes, and goes no further than here.
+    private static func rule(_ arguments: Arguments, _ index: Int) throws -> String {
+        guard let first = arguments[index].first, "><".utf8.contains(first) else { return try text(arguments, index) }
+        return (first == UInt8(ascii: ">") ? "#" : "!") + User.hash(UnsafeRawBufferPointer(rebasing: arguments[index].dropFirst()))
     }
 
     /// `AUTH [user] password`. Without defined users, `AUTH default password` succeeds with any password, as in Redis. Without the name, the

@@ -52,6 +52,7 @@ enum ConfigCommands {
             ("appendonly", "yes"),
             ("databases", String(Database.count)),
             ("key-bytes", String(settings.keyBytesMax)),
+            ("latency-monitor-threshold", String(gateway.options.slowLog.latencyMilliseconds)),
             ("maxclients", String(gateway.options.clientsMax)),
             ("maxmemory", "0"),
             ("maxmemory-policy", "noeviction"),
@@ -90,6 +91,7 @@ enum ConfigCommands {
             switch name {
             case "maxclients": options.clientsMax = try number(in: 1...gateway.limits.clientsMax)
             case "tracking-table-max-keys": options.trackedKeysMax = try number(in: 0...Int.max)
+            case "latency-monitor-threshold": options.slowLog.latencyMilliseconds = try number(in: 0...Int.max)
             case "slowlog-max-len": options.slowLog.length = try number(in: 0...SlowLog.lengthMax)
             case "slowlog-log-slower-than":
                 let threshold = try number(in: -1...Int.max / 1000)

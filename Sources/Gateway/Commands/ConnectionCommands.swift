@@ -63,12 +63,27 @@ enum ConnectionCommands {
             "wait", arity: 3, [.noscript], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
             "Returns on how many other nodes each write is durable at least when it is answered."
         ) { arguments, _, gateway in
-            guard try arguments.number(at: 1) >= 0 else { throw RequestError.notAnInteger }
-            guard let timeout = arguments.integer(2) else { throw RequestError("ERR timeout is not an integer or out of range") }
-            guard timeout >= 0 else { throw RequestError("ERR timeout is negative") }
+            try checkWait(arguments)
             return .acknowledged(.integer(Int64(gateway.service.replicasOfEachWrite)))
         },
+        CommandSpecification(
+            "waitaof", arity: 4, [.noscript], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "7.2.0",
+            "Returns 1 for the leader, and on how many other nodes each write is synced at least when it is answered."
+        ) { arguments, _, gateway in
+            try checkWait(arguments)
+            guard arguments.integer(1) ?? 0 <= 1 else { throw RequestError("ERR value is out of range, value must between 0 and 1") }
+            return .acknowledged(.array([.integer(1), .integer(Int64(gateway.service.replicasOfEachWrite))]))
+        },
     ]
+
+    /// Counts, and a timeout.
+    private static func checkWait(_ arguments: Arguments) throws(RequestError) {
+        for index in 1..<arguments.count - 1 where try arguments.number(at: index) < 0 { throw .notAnInteger }
+        guard let timeout = arguments.integer(arguments.count - 1) else {
+            throw RequestError("ERR timeout is not an integer or out of range")
+        }
+        guard timeout >= 0 else { throw RequestError("ERR timeout is negative") }
+    }
 
     private static func echo(_ arguments: Arguments) -> Reply { .bulk(arguments.copy(1)) }
     private static func pong(_ arguments: Arguments) -> Reply { arguments.count > 1 ? echo(arguments) : .simple("PONG") }

@@ -85,6 +85,7 @@ extension Reply {
                     .integer(Int64(offer.slot.rawValue)), .integer(Int64(offer.byteCount)), .text(String(offer.hash, radix: 16)),
                 ])
             case .bytes(let bytes): .bulk(bytes)
+            case .count(let count): .integer(Int64(count))
             case .progress(let text): .simple(text)
             case .notLeader: .error("NOTLEADER this node does not lead the shard")
             case .refused(let text): .error(text)

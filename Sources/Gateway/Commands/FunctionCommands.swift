@@ -1,4 +1,5 @@
 import Commands
+import RDB
 import RESP
 import Routing
 import Rows
@@ -47,7 +48,7 @@ enum FunctionCommands {
             for index in 2..<arguments.count - 1 where !arguments.isWord(index, "REPLACE") {
                 throw RequestError("ERR Unknown option given: \(arguments.prefix(index))")
             }
-            return .loadLibrary(arguments.copy(arguments.count - 1), replaces: arguments.count > 3)
+            return .loadLibraries([arguments.copy(arguments.count - 1)], arguments.count > 3 ? .replace : .append, answersName: true)
         },
         CommandSpecification(
             "function|restore", arity: -3, [.noscript, .write, .denyoom], .scripting, tips: onAllShards, since: "7.0.0",
@@ -110,7 +111,7 @@ enum FunctionCommands {
     }
 
     /// `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`
-    private static func restore(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
+    private static func restore(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws -> Action {
         var policy = LibraryChange.Policy.append
         if arguments.count > 3 {
             if arguments.isWord(3, "FLUSH") {
@@ -121,10 +122,9 @@ enum FunctionCommands {
                 throw RequestError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
             }
         }
-        guard let libraries = LibraryDump.libraries(arguments.copy(2)) else {
-            throw RequestError("ERR DUMP payload version or checksum are wrong")
-        }
-        return .mutation(.changeLibraries(.load(libraries, policy)), .ok)
+        if let libraries = LibraryDump.libraries(arguments.copy(2)) { return .mutation(.changeLibraries(.load(libraries, policy)), .ok) }
+        let sources: [Bytes] = try DumpPayload.librarySources(in: arguments.copy(2), bytesMax: gateway.limits.commandBytesMax)
+        return .loadLibraries(sources, policy, answersName: false)
     }
 }
 

@@ -32,17 +32,14 @@ enum IntrospectionCommands {
         CommandSpecification(
             "command|getkeys", arity: -3, [.loading, .stale], .server, categories: [.connection], since: "2.8.13", complexity: "O(N)",
             "Returns the keys that a whole command names."
+        ) { arguments, _, _ in .reply(.array(try keys(of: arguments.dropFirst(2)).map { .bulk($0.key) })) },
+        CommandSpecification(
+            "command|getkeysandflags", arity: -3, [.loading, .stale], .server, categories: [.connection], since: "7.0.0",
+            complexity: "O(N)",
+            "Returns the keys that a whole command names, and how it uses each."
         ) { arguments, _, _ in
-            let request = arguments.dropFirst(2)
-            guard let command = CommandTable.find(request[0]) else { throw RequestError("ERR Invalid command specified") }
-            guard command.takes(request.count) else { throw RequestError("ERR Invalid number of arguments specified for command") }
-            let named = try CommandTable.command(of: request) ?? command
-            let keys = named.usedKeys(request).uses
-            // The number of keys that are counted may be 0.
-            guard !keys.isEmpty || named.keys.runs.contains(where: \.isCounted) else {
-                throw RequestError("ERR The command has no key arguments")
-            }
-            return .reply(.array(keys.map { .bulk($0.key) }))
+            .reply(
+                .array(try keys(of: arguments.dropFirst(2)).map { .array([.bulk($0.key), .set($0.flags.map { .simple($0.rawValue) })]) }))
         },
         .help("command", .server, categories: [.connection]),
         CommandSpecification(
@@ -57,6 +54,18 @@ enum IntrospectionCommands {
             "command|list", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
             complexity: "O(N)", "Returns a list of command names, or FILTERBY ACLCAT, MODULE or PATTERN.", handler: list),
     ]
+
+    private static func keys(of request: Arguments) throws(RequestError) -> [(key: Key, flags: [KeyPositions.Access])] {
+        guard let command = CommandTable.find(request[0]) else { throw RequestError("ERR Invalid command specified") }
+        guard command.takes(request.count) else { throw RequestError("ERR Invalid number of arguments specified for command") }
+        let named: CommandSpecification = try CommandTable.command(of: request) ?? command
+        let used: RequestKeys = named.usedKeys(request)
+        // The number of keys that are counted may be 0.
+        guard !used.uses.isEmpty || named.keys.runs.contains(where: \.isCounted) else {
+            throw RequestError("ERR The command has no key arguments")
+        }
+        return used.uses.indices.map { (used.uses[$0].key, used.flags(at: $0)) }
+    }
 
     /// `COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>]`
     private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {

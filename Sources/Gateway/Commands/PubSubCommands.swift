@@ -27,16 +27,12 @@ enum PubSubCommands {
     private static let asking: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
 
     private static let subcommands: [CommandSpecification] = [
-        activeChannels("pubsub|channels", .channel, since: "2.8.0", "Returns the channels that have subscribers on this node."),
+        question("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on this node."),
         .help("pubsub", .pubsub, since: "6.2.0"),
-        CommandSpecification(
-            "pubsub|numpat", arity: 2, asking, .pubsub, since: "2.8.0", "Returns how many patterns have subscribers on this node."
-        ) { _, _, gateway in .reply(.integer(Int64(gateway.subscriptionCount(of: .pattern)))) },
-        subscriberCounts("pubsub|numsub", .channel, since: "2.8.0", "Returns how many subscribers each channel has on this node."),
-        activeChannels(
-            "pubsub|shardchannels", .shardChannel, since: "7.0.0", "Returns the shard channels that have subscribers on this node."),
-        subscriberCounts(
-            "pubsub|shardnumsub", .shardChannel, since: "7.0.0", "Returns how many subscribers each shard channel has on this node."),
+        question("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on this node."),
+        question("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on this node."),
+        question("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on this node."),
+        question("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on this node."),
     ]
 
     private static func subscribe(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
@@ -69,26 +65,28 @@ enum PubSubCommands {
             handler: { arguments, _, gateway in .publish(try publication(arguments, gateway)) })
     }
 
-    /// `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`
-    private static func activeChannels(_ name: String, _ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
-        CommandSpecification(name, arity: -2, asking, .pubsub, since: since, complexity: "O(N)", summary) { arguments, _, gateway in
-            guard arguments.count <= 3 else { throw RequestError.syntax }
-            let names = gateway.shared.clients.withLock { $0.subscriptions.names(of: kind) }
-            guard arguments.count == 3 else { return .reply(.array(names.map { .bulk($0) })) }
-            let pattern = Glob(arguments.copy(2))
-            return .reply(.array(names.filter(pattern.matches).map { .bulk($0) }))
+    private static func question(_ name: String, arity: Int = -2, since: String, _ summary: String) -> CommandSpecification {
+        CommandSpecification(
+            name, arity: arity, asking, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary, scriptRole: .node
+        ) {
+            arguments, _, gateway in .reply(reply(to: arguments, gateway.shared))
         }
     }
 
-    /// `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]`
-    private static func subscriberCounts(_ name: String, _ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification
-    {
-        CommandSpecification(name, arity: -2, asking, .pubsub, since: since, complexity: "O(N)", summary) { arguments, _, gateway in
-            let items = (2..<arguments.count).map(arguments.copy).flatMap { name -> [Reply] in
-                [.bulk(name), .integer(Int64(gateway.shared.clients.withLock { $0.subscriptions.subscriberCount(of: name, kind) }))]
-            }
-            return .reply(.array(items))
+    /// `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`, `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]`, or `PUBSUB NUMPAT`
+    static func reply(to arguments: Arguments, _ shared: SharedGateway) -> Reply {
+        let name: String = arguments.text(1).lowercased()
+        let kind: SubscriptionKind = name.hasPrefix("shard") ? .shardChannel : .channel
+        if name == "numpat" { return .integer(Int64(shared.clients.withLock { $0.subscriptions.count(of: .pattern) })) }
+        if name.hasSuffix("numsub") {
+            return .array(
+                (2..<arguments.count).map(arguments.copy).flatMap { name -> [Reply] in
+                    [.bulk(name), .integer(Int64(shared.clients.withLock { $0.subscriptions.subscriberCount(of: name, kind) }))]
+                })
         }
+        guard arguments.count <= 3 else { return .error(RequestError.syntax.text) }
+        let names: [Bytes] = shared.clients.withLock { $0.subscriptions.names(of: kind) }
+        return .array((arguments.count == 3 ? names.filter(Glob(arguments.copy(2)).matches) : names).map { .bulk($0) })
     }
 
     /// A channel name has the same length limit as a key, because each subscription keeps its name in memory. All databases share the same

@@ -1,4 +1,6 @@
 import Commands
+import Hashing
+import NIOCore
 import RESP
 import Rows
 import Scripting
@@ -38,7 +40,18 @@ enum ScriptCommands {
         CommandSpecification(
             "script|load", arity: 3, [.noscript, .stale], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0",
             complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source."
-        ) { arguments, _, _ in .loadScript(arguments.copy(2)) },
+        ) { arguments, _, gateway in
+            guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
+            let source: Bytes = arguments.copy(2)
+            let hash: Bytes = SHA1.hexadecimal(source)
+            // The next request waits, since it may name the script by its hash.
+            return .gathering { reply in
+                engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { error in
+                    if error == nil { gateway.scripts.add(source) }
+                    reply(error.map { .written($0) } ?? .bulk(hash))
+                }
+            }
+        },
         CommandSpecification(
             "script|show", arity: 3, [.noscript], .scripting, since: "8.0.0", "Returns the source of a script."
         ) { arguments, _, gateway in

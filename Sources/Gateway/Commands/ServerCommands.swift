@@ -12,14 +12,12 @@ enum ServerCommands {
         ) { _, _, _ in throw RequestError("ERR This instance has cluster support disabled") },
         CommandSpecification(
             "info", arity: -1, [.loading, .stale], .server, categories: [.dangerous],
-            tips: [.anyOutput, .askAllShards, .answerSpecially], since: "1.0.0", "Returns information and statistics about the node."
+            tips: [.anyOutput, .askAllShards, .answerSpecially], since: "1.0.0", "Returns information and statistics about the node.",
+            scriptRole: .node
         ) { arguments, _, gateway in
             let sections = Set((1..<arguments.count).map { arguments.text($0).lowercased() })
             return .gathering { reply in gateway.info.text(of: sections, gateway) { reply(.verbatim($0)) } }
         },
-        CommandSpecification(
-            container: "memory", .server, since: "4.0.0", "A container for commands about memory.",
-            [.help("memory", .server, since: "4.0.0")]),
         save("bgrewriteaof", arity: 1),
         save("bgsave", arity: -1),
         CommandSpecification(

@@ -45,9 +45,10 @@ enum TrackingCommands {
         case .optOut: flags = ["on", "optout"]
         case .broadcast(let all):
             flags = ["on", "bcast"]
-            prefixes = all.filter { !$0.isEmpty }
+            prefixes = all
         }
         if let next = client.tracking?.isNextCached { flags.append(next ? "caching-yes" : "caching-no") }
+        if client.tracking?.ignoresOwnWrites == true { flags.append("noloop") }
         if let redirect = client.tracking?.redirect, !gateway.isConnected(redirect) { flags.append("broken_redirect") }
         return .reply(
             .map([
@@ -59,7 +60,7 @@ enum TrackingCommands {
     /// -1 without tracking, and 0 without a redirection.
     private static func redirect(of client: ClientState) -> Reply { .integer(client.tracking.map { Int64($0.redirect ?? 0) } ?? -1) }
 
-    /// `CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT]`
+    /// `CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
     private static func track(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         if arguments.isWord(2, "OFF") {
             gateway.track(client, nil)
@@ -68,6 +69,7 @@ enum TrackingCommands {
         guard arguments.isWord(2, "ON") else { throw .syntax }
         var (prefixes, redirect) = ([[UInt8]](), UInt64?.none)
         var (isBroadcast, isOptIn, isOptOut) = (false, false, false)
+        var ignoresOwnWrites: Bool = false
         var index = 3
         while index < arguments.count {
             if arguments.isWord(index, "REDIRECT"), index + 1 < arguments.count {
@@ -87,7 +89,7 @@ enum TrackingCommands {
             } else if arguments.isWord(index, "OPTOUT") {
                 isOptOut = true
             } else if arguments.isWord(index, "NOLOOP") {
-                throw RequestError("ERR NOLOOP is not supported: a client is also told of what it has changed itself")
+                ignoresOwnWrites = true
             } else {
                 throw .syntax
             }
@@ -110,7 +112,7 @@ enum TrackingCommands {
             throw RequestError(
                 "ERR You can't switch \(what) before disabling tracking for this client, and then re-enabling it with a different mode.")
         }
-        gateway.track(client, Tracking.Mode(kind: kind, redirect: redirect))
+        gateway.track(client, Tracking.Mode(kind: kind, redirect: redirect, ignoresOwnWrites: ignoresOwnWrites))
         return .reply(.ok)
     }
 

@@ -1,5 +1,6 @@
 import Loops
 import RESP
+import Routing
 import Scripting
 package import ShardState
 import Synchronization
@@ -48,12 +49,15 @@ extension Gateway {
 
     /// To the subscribers of all nodes. Returns how many of this node's got it.
     func publish(_ publication: Publication) -> Int {
-        broadcast(.published(publication))
+        if NodeNotice(publication) == nil { broadcast(.published(publication)) }
         return deliver(publication)
     }
 
     package func received(_ message: Broadcast) {
         switch message {
+        case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
+            sentinelClients.received(hosts: publication.payload)
+        case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
         case .published(let publication):
             // Other nodes can't be made to wait.
             if !(0..<loop.all.count).contains(where: { loop.all.isFull($0) }) { _ = deliver(publication) }

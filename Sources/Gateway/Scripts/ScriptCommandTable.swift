@@ -1,11 +1,13 @@
 import Commands
 import RESP
+import Rows
 package import Scripting
 package import Sharding
 
 /// Gives scripts the command table, and checks their calls against the ACLs.
 struct ScriptCommandTable: CommandPort {
     var users: Users = .everybody
+    weak var shared: SharedGateway?
     /// Runs on the scripts' thread.
     var logDenial: @Sendable (ACLDenial, _ user: String) -> Void = { _, _ in }
 
@@ -15,19 +17,24 @@ struct ScriptCommandTable: CommandPort {
         try CommandTable.command(of: arguments).map { ($0.description, $0.scriptRole) }
     }
 
-    func denial(of arguments: Arguments, user name: String, logs: Bool) -> RequestError? {
+    func reply(to arguments: Arguments) -> Reply {
+        guard let shared else { return .error("ERR This Redis command is not allowed from script") }
+        return arguments.isWord(0, "INFO") ? .verbatim(ServerInfo.forScripts) : PubSubCommands.reply(to: arguments, shared)
+    }
+
+    func denial(of arguments: Arguments, in database: Database, user name: String, logs: Bool) -> RequestError? {
         guard let command = try? CommandTable.command(of: arguments) else { return .syntax }
         // This node's users may not be up to date, so an unknown user may do nothing.
         guard let user = users[name] else { return ACLDenial.command(command.name).error(for: name) }
-        guard let denial = user.denial(of: command, arguments) else { return nil }
+        guard let denial = user.denial(of: command, arguments, in: database) else { return nil }
         if logs { logDenial(denial, name) }
         return denial.error(for: name)
     }
 }
 
 extension ScriptEngine {
-    package func use(_ users: Users, denied: @escaping @Sendable (ACLDenial, _ user: String) -> Void) {
-        use(ScriptCommandTable(users: users, logDenial: denied))
+    package func use(_ users: Users, of shared: SharedGateway? = nil, denied: @escaping @Sendable (ACLDenial, _ user: String) -> Void) {
+        use(ScriptCommandTable(users: users, shared: shared, logDenial: denied))
     }
 
     package convenience init(

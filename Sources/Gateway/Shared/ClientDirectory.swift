@@ -54,8 +54,8 @@ struct ClientDirectory {
     }
 
     /// Sends invalidations to the clients that track these keys.
-    mutating func invalidate(_ keys: [[UInt8]]) {
-        for (client, keys) in tracking.changed(keys) { invalidate(keys, for: client) }
+    mutating func invalidate(_ keys: [[UInt8]], by writer: UInt64? = nil) {
+        for (client, keys) in tracking.changed(keys, by: writer) { invalidate(keys, for: client) }
     }
 
     /// Tells a client, or the one that it has named, to forget these keys; nil means all.

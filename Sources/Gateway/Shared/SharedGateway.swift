@@ -16,6 +16,8 @@ package final class SharedGateway: Sendable {
         var slowLog = SlowLog.Settings()
         /// Set by `CLIENT PAUSE`.
         var pause: (until: NIODeadline, onlyWrites: Bool)?
+        /// Nil until the node has looked at its peers.
+        var sentinel: SentinelView?
     }
 
     let settings: ClusterSettings
@@ -29,6 +31,9 @@ package final class SharedGateway: Sendable {
     let scriptsUnderway = Atomic(0)
     let slowLog = Mutex(SlowLog())
     let aclLog = Mutex(ACLLog())
+    let latencyEvents: Mutex<LatencyEvents> = Mutex(LatencyEvents())
+    /// Those of the clients that have asked a node for a primary.
+    let sentinelHosts: Mutex<Set<String>> = Mutex([])
     /// The latest answer of this datacenter's replicas. Empty before the first one.
     let databaseSizes = Mutex<[Int64]>([])
     let lastArrival = Mutex<Int64>(0)

@@ -12,8 +12,8 @@ extension CommandKind {
     /// `isReadOnly` concerns a transaction.
     init(_ action: Action, isReadOnly: Bool) {
         switch action {
-        case .query, .watch, .keys, .loadScript: self = .read
-        case .mutation, .loadLibrary: self = .write
+        case .query, .watch, .keys: self = .read
+        case .mutation, .loadLibraries: self = .write
         case .procedure: self = .script
         case .execute(let queued): self = queued.hasScripts ? .script : isReadOnly ? .read : .write
         default: self = .other

@@ -1,4 +1,5 @@
 import Commands
+import RESP
 
 /// How often each command was answered, how long that took, and with which errors: the sections `Commandstats` and `Errorstats` of `INFO`.
 struct CommandTotals {
@@ -12,16 +13,28 @@ struct CommandTotals {
 
     /// Indexed by the command's ordinal.
     private var totals: [Total] = []
+    /// For each command, how many calls took at most 2^n microseconds and more than half of that.
+    private var buckets: [UInt64] = []
     /// How many errors began with each first word.
     private var errors: [String: UInt64] = [:]
     private(set) var errorCount: UInt64 = 0
 
     /// Scripts can make up any number of first words.
     private static let errorCodesMax = 128
+    private static let bucketCount: Int = 32
     private static let rejections = ["NOAUTH", "NOPERM"]
 
-    mutating func add(nanoseconds: Int64, command: Int, count: UInt64 = 1) {
-        if command >= totals.count { totals += Array(repeating: Total(), count: command + 1 - totals.count) }
+    mutating func add(nanoseconds: Int64, command: Int) {
+        add(nanoseconds: nanoseconds, command: command, count: 1)
+        let power: Int = Int64.bitWidth - (max(nanoseconds - 1, 0) / 1000).leadingZeroBitCount
+        buckets[command * Self.bucketCount + min(power, Self.bucketCount - 1)] += 1
+    }
+
+    private mutating func add(nanoseconds: Int64, command: Int, count: UInt64) {
+        if command >= totals.count {
+            totals += Array(repeating: Total(), count: command + 1 - totals.count)
+            buckets += Array(repeating: 0, count: totals.count * Self.bucketCount - buckets.count)
+        }
         totals[command].count += count
         totals[command].nanoseconds += nanoseconds
     }
@@ -49,8 +62,26 @@ struct CommandTotals {
             totals[command].rejected += total.rejected
             totals[command].failed += total.failed
         }
+        for (index, count) in other.buckets.enumerated() { buckets[index] += count }
         errors.merge(other.errors, uniquingKeysWith: +)
         errorCount += other.errorCount
+    }
+
+    /// The reply to `LATENCY HISTOGRAM`. No name means all commands, and a container's name its subcommands.
+    func histograms(of names: Set<String>) -> Reply {
+        .map(
+            CommandTable.withSubcommands.flatMap { command -> [Reply] in
+                let isNamed: Bool =
+                    names.isEmpty || names.contains(command.name) || names.contains(String(command.name.prefix { $0 != "|" }))
+                guard isNamed, totals.indices.contains(command.ordinal), totals[command.ordinal].count > 0 else { return [] }
+                var (sum, steps): (Int64, [Reply]) = (0, [])
+                for (power, count) in buckets[(command.ordinal * Self.bucketCount)...].prefix(Self.bucketCount).enumerated() where count > 0
+                {
+                    sum += Int64(count)
+                    steps += [.integer(1 << Int64(power)), .integer(sum)]
+                }
+                return [.text(command.name), .map([.text("calls"), .integer(sum), .text("histogram_usec"), .map(steps)])]
+            })
     }
 
     /// Those that have been answered, as in Redis.

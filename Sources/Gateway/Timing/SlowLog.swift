@@ -26,6 +26,8 @@ struct SlowLog {
         /// Nil: nothing is noted. Redis notes from 10 ms on, where it counts only its own work. Here a write also waits for other datacenters.
         var thresholdMicroseconds: Int64? = 100_000
         var length = 128
+        /// `latency-monitor-threshold`. At 0 nothing is noted.
+        var latencyMilliseconds: Int = 0
 
         func isSlow(nanoseconds: Int64) -> Bool { thresholdMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
     }

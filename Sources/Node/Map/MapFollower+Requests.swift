@@ -16,6 +16,7 @@ extension MapFollower {
             switch request {
             case .map(let arguments): return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
             case .middle(let shard): return .bytes(try middle(of: shard))
+            case .users(let request): return await users.reply(to: request)
             case .takeClusterFile(let text):
                 guard restart != nil else {
                     throw .configuration("this node runs inside another program, whose files it leaves alone: use decree apply")

@@ -6,6 +6,7 @@ import Sharding
 actor MapFollower {
     private(set) var configuration: NodeConfiguration
     let table: MapTable
+    let users: NodeUsers
     /// Restarts the node. Nil for an embedded node.
     let restart: (@Sendable () -> Void)?
     private let parts: NodeParts
@@ -16,9 +17,13 @@ actor MapFollower {
     private var shown: StatusDocument.Map?
     private var isRestarting = false
 
-    init(_ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, restart: (@Sendable () -> Void)?) {
+    init(
+        _ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, users: NodeUsers,
+        restart: (@Sendable () -> Void)?
+    ) {
         self.configuration = configuration
         self.parts = parts
+        self.users = users
         self.runtime = runtime
         self.restart = restart
         table = MapTable(runtime)

@@ -1,5 +1,6 @@
 import ClusterFile
 import Commands
+import RESP
 import Replica
 import Rows
 import ShardState
@@ -9,6 +10,8 @@ struct MapTable: Sendable {
     private let runtime: NodeRuntimeHandle
 
     private static let (epochKey, changeKey) = ("epoch", "change")
+    /// `ClusterRows` does not list it, so a change of the users is none of the map.
+    private static let usersKey: String = "users"
     private static let interval = Duration.seconds(1)
     /// A node that has just started may be behind, and a new cluster has no map yet.
     private static let firstInterval = Duration.milliseconds(100)
@@ -39,6 +42,20 @@ struct MapTable: Sendable {
         let reply = await runtime.execute(.mutation(.transaction(transaction)), at: .map(isLocal: false))
         guard case .outcome(.transaction(let outcomes)) = reply else { throw Self.failure(reply) }
         return outcomes != nil
+    }
+
+    func users(isLocal: Bool) async throws(ExitFailure) -> String? { try await values([Self.usersKey], isLocal: isLocal)[Self.usersKey] }
+
+    /// A compare-and-swap. The error says whether it may have happened.
+    func replaceUsers(_ former: String?, with next: String) async -> Result<Bool, RequestError> {
+        let key: Key = Array(Self.usersKey.utf8)
+        let transaction: Transaction = Transaction(
+            conditions: [], expected: [ExpectedRow(key: key, content: former.map { .string(Array($0.utf8)) }, expiresAt: nil)],
+            commands: [.mutation(.write(SetString(key: key, value: Array(next.utf8))))])
+        switch await runtime.execute(.mutation(.transaction(transaction)), at: .map(isLocal: false)) {
+        case .outcome(let outcome): return .success(outcome != .transaction(nil))
+        case .failed(let failure): return .failure(RequestError(failure.errorText))
+        }
     }
 
     /// Reports the map once a second, until the task is cancelled. Writes `first` into an empty table.

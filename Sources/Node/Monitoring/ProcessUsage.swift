@@ -35,8 +35,9 @@ struct ProcessUsage: Hashable, Sendable {
         ]
         var resources = rusage()
         getrusage(Int32(RUSAGE_SELF.rawValue), &resources)
+        // `redis-cli --stat` takes the first field whose name begins with `used_memory`.
         var sizes = [("used_memory_peak", Double(resources.ru_maxrss) * 1024)]
-        if let usage = read() { sizes += [("used_memory", usage.residentBytes), ("used_memory_rss", usage.residentBytes)] }
+        if let usage = read() { sizes = [("used_memory", usage.residentBytes), ("used_memory_rss", usage.residentBytes)] + sizes }
         let memory = sizes.flatMap { name, size in [(name, String(Int(size))), (name + "_human", String(format: "%.2fM", size / 0x1p20))] }
         return [("Server", server), ("Memory", memory)]
     }

@@ -21,6 +21,7 @@ final class NodeRuntime {
     /// Nil on all loops but the first.
     private let ports: (peers: PeerTransport, clients: GatewayServer)?
     private let roleStatus: RoleStatus?
+    private let sentinel: SentinelWatch?
 
     init(_ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGateway) {
         let (cluster, node, log, eventLoop) = (parts.groups.cluster, parts.node, parts.log, loop.eventLoop)
@@ -28,6 +29,7 @@ final class NodeRuntime {
         let shards = NodeShards(parts, loop: loop, members: allShards)
         let transport = isFirst ? Self.makeTransport(parts, shards) : nil
         roleStatus = isFirst ? parts.manager.map { RoleStatus($0, shards, eventLoop: eventLoop) } : nil
+        sentinel = isFirst ? SentinelWatch(node: node.id, shards: shards, log: log) : nil
         shards.transport = transport
         shards.roleStatus = roleStatus
         host = ShardHost(parts, shards: shards)
@@ -60,7 +62,10 @@ final class NodeRuntime {
                 onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
                 onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
                 onBroadcast: { message, _ in shards.gateway?.received(message) }, onStreamsChanged: { shards.streamsChanged(with: $0) },
-                onConnected: { shards.gateway?.scripts.share() }, log: { [log = parts.log] in log.notice("\($0)") }))
+                onConnected: {
+                    shards.gateway?.scripts.share()
+                    shards.gateway?.sentinelClients.shareHosts()
+                }, log: { [log = parts.log] in log.notice("\($0)") }))
     }
 
     /// Fails if a port can't be opened.
@@ -73,8 +78,13 @@ final class NodeRuntime {
         guard let ports else { return loop.openPipe() }
         // Another loop may know the cluster's identity, which the transport needs for its first message.
         loop.takePosted()
+        sentinel?.start()
         return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { ports.clients.start() }.nonisolated()
     }
+
+    var mapLevel: UInt16 { shards.router?.map?.featureLevel ?? 0 }
+
+    func tellPeers(_ notice: NodeNotice) { shards.broadcast(notice.broadcast()) }
 
     /// The first phase of a configuration change. No command is routed to the new shards yet.
     func prepare(_ groups: NodeGroups, fileText: String) {
@@ -103,6 +113,7 @@ final class NodeRuntime {
     /// Runs on the first loop. The node stops accepting requests, hands leadership over, and answers the requests in flight.
     func leave(completion: @escaping () -> Void) {
         roleStatus?.stop()
+        sentinel?.stop()
         let answered = ports?.clients.stop()
         shards.handOver { [shards] in
             // While clients take their last replies, leadership may have returned to this node, if the cluster file prefers it. So it is
@@ -113,6 +124,7 @@ final class NodeRuntime {
 
     /// Once all loops have stopped, the node receives, sends and decides nothing.
     func stop() -> EventLoopFuture<Void> {
+        sentinel?.stop()
         mailbox.close()
         host.stop()
         localCommands.stop()

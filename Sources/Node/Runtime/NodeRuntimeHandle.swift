@@ -5,6 +5,7 @@ import Logging
 import Loops
 import NIOCore
 import NIOPosix
+import Paxos
 import Replica
 import ShardState
 import Sharding
@@ -48,7 +49,7 @@ final class NodeRuntimeHandle: Sendable {
         }
         let runtimes = try await EventLoopFuture.whenAllSucceed(made, on: loops.eventLoops[LoopPlacement.first]).get()
         let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, parts: parts)
-        await handle.use(users)
+        try await handle.use(users)?.get()
         do {
             // The ports open last.
             for runtime in runtimes.reversed() { try await runtime.eventLoop.flatSubmit { runtime.value.start() }.get() }
@@ -116,7 +117,18 @@ final class NodeRuntimeHandle: Sendable {
     }
 
     /// Replaces the ACL users.
-    func use(_ users: Users) async { try? await first.eventLoop.submit { [first] in first.value.gateway.use(users) }.get() }
+    func use(_ users: Users) -> EventLoopFuture<Void>? {
+        // Under the lock, so that nothing comes to an event loop that has ended.
+        groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.use(users) } }
+    }
+
+    func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }
+
+    /// A node without a replica of the map may not know that.
+    func hasMapOfEarlierRelease() async -> Bool {
+        let level: UInt16? = try? await first.eventLoop.submit { [first] in first.value.mapLevel }.get()
+        return 1..<FeatureLevel.third.rawValue ~= level ?? 0
+    }
 
     /// May be called on any thread.
     func report() -> EventLoopFuture<NodeReport> {

@@ -53,7 +53,11 @@ final class StatusSource: NodeDescriber {
     }
 
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
-        gather { document, _ in completion(Self.sections(document)) }
+        shards.gather {
+            $0.servers.reduce(0) { $0 + $1.expiredKeyCount }
+        } completion: { [self] counts in
+            gather { document, _ in completion(Self.sections(document) + [("Stats", [("expired_keys", String(counts.reduce(0, +)))])]) }
+        }
     }
 
     private static func sections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {

@@ -78,10 +78,10 @@ package struct ClusterBackup {
         var reasons: [String] = []
         for client in hosts.filter({ $0 == access.endpoint }) + hosts.filter({ $0 != access.endpoint }) {
             do throws(ExitFailure) {
-                var node = try Self.asking { () throws(QueryError) in try NodeClient(Address(client: client), access) }
-                let offer = try Self.makeSnapshot(of: shard.name, atLeast: chosen, &node)
+                let node = try Self.asking { () throws(QueryError) in try NodeClient(Address(client: client), access) }
+                let offer = try Self.makeSnapshot(of: shard.name, atLeast: chosen, node)
                 printNow("\(shard.name): slot \(offer.slot), \(offer.byteCount) bytes, from \(client)")
-                return try receive(shard, offer, to: path, &node)
+                return try receive(shard, offer, to: path, node)
             } catch {
                 // If the file can't be written here, another node does not help.
                 guard error.isUnavailable else { throw error }
@@ -97,7 +97,7 @@ package struct ClusterBackup {
         let hash: UInt64
     }
 
-    private static func makeSnapshot(of shard: String, atLeast chosen: UInt64, _ node: inout NodeClient) throws(ExitFailure) -> Offer {
+    private static func makeSnapshot(of shard: String, atLeast chosen: UInt64, _ node: NodeClient) throws(ExitFailure) -> Offer {
         let reply = try asking { () throws(QueryError) in
             try node.ask(["DECREE", "SNAPSHOT", shard], timeoutSeconds: snapshotTimeoutSeconds)
         }
@@ -112,7 +112,7 @@ package struct ClusterBackup {
 
     /// Keeps only one piece in memory. If the file can't be written, the backup ends. If the node fails, the caller tries another one.
     private func receive(
-        _ shard: StatusDocument.Shard, _ offer: Offer, to path: String, _ node: inout NodeClient
+        _ shard: StatusDocument.Shard, _ offer: Offer, to path: String, _ node: NodeClient
     ) throws(ExitFailure) -> BackupManifest.Shard {
         var checksum = ChecksumStream()
         let file = try OutputFile(path)

@@ -95,7 +95,7 @@ package struct RestorePlan: Hashable, Sendable {
     }
 
     /// Reads the whole file, a piece at a time.
-    private static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
+    static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
         guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
         var checksum = ChecksumStream()
         var byteCount: UInt64 = 0

@@ -47,7 +47,7 @@ extension ClusterStatus {
 
     /// The report of the one node at `address`.
     static func status(of address: Address, _ access: NodeAccess) throws(QueryError) -> StatusDocument {
-        var client = try NodeClient(address, access)
+        let client = try NodeClient(address, access)
         guard case .bulk(let bytes) = try client.ask(["DECREE", "STATUS"]),
             let status = try? JSONDecoder().decode(StatusDocument.self, from: Data(bytes))
         else { throw QueryError("\(address) does not answer as a Decree node of this version does") }
@@ -57,7 +57,7 @@ extension ClusterStatus {
     /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
     func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> Reply {
         guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }
-        var client = try NodeClient(Address(client: answer.client), access)
+        let client = try NodeClient(Address(client: answer.client), access)
         return try client.ask(["DECREE"] + arguments, timeoutSeconds: seconds)
     }
 }

@@ -47,7 +47,7 @@ package struct JoinedCluster {
             throw QueryError("write HOST:PORT, the client address of a node", isAnswer: true)
         }
         let epoch = (try? ClusterStatus.status(of: address, access))?.map?.epoch ?? 0
-        var client = try NodeClient(address, access)
+        let client = try NodeClient(address, access)
         guard let text = try client.ask(["DECREE", "CONFIG"], timeoutSeconds: 5).text, !text.isEmpty else {
             throw QueryError("the node has no cluster file to give", isAnswer: true)
         }

@@ -40,24 +40,28 @@ package struct NodeAccess: Hashable, Sendable {
     }
 }
 
-/// A blocking connection to a node's client port, for one request at a time. Each request has a timeout and a limit on the reply's size.
-struct NodeClient: ~Copyable {
+/// A blocking connection to a node's client port, or to another server that speaks RESP. Each reply has a timeout and a limit on its size.
+final class NodeClient: Sendable {
     private let address: Address
     private let channel: any Channel
     private let inbox: Inbox
-    private var reader = ReplyReader()
-    /// Sent before the first request.
-    private var login: [String]?
+    private let reader: Mutex<ReplyReader>
+    /// Sent before the first request of `ask`.
+    private let login: Mutex<[String]?>
+    private let passwordHint: String
 
     private static let connectTimeout = TimeAmount.seconds(1)
 
-    init(_ address: Address, _ access: NodeAccess) throws(QueryError) {
+    init(
+        _ address: Address, _ access: NodeAccess, replyBytesMax: Int = 16 << 20,
+        passwordHint: String = "Name a user with --user, and the password in DECREE_PASSWORD."
+    ) throws(QueryError) {
         let inbox = Inbox()
-        let channel = try Self.connected(to: address, access, inbox)
-        self.address = address
-        self.channel = channel
-        self.inbox = inbox
-        login = access.password.map { ["AUTH", access.user ?? "default", $0] }
+        channel = try Self.connected(to: address, access, inbox)
+        (self.address, self.inbox, self.passwordHint) = (address, inbox, passwordHint)
+        reader = Mutex(ReplyReader(bulkBytesMax: replyBytesMax))
+        // Before version 6, Redis takes no name.
+        login = Mutex(access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] })
     }
 
     deinit {
@@ -65,31 +69,42 @@ struct NodeClient: ~Copyable {
     }
 
     /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
-    mutating func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> Reply {
-        if let arguments = login {
-            login = nil
-            _ = try ask(arguments)
+    func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> Reply {
+        if let arguments = login.withLock({ $0.take() }) {
+            do throws(QueryError) { _ = try ask(arguments, timeoutSeconds: timeoutSeconds) } catch {
+                guard error.description.contains("without any password configured") else { throw error }
+            }
         }
-        channel.writeAndFlush(ByteBuffer(bytes: Reply.request(arguments)), promise: nil)
+        send(Reply.request(arguments))
         let reply = try reply(by: .now() + .seconds(timeoutSeconds))
         guard case .error(let text) = reply else { return reply }
-        let hint = text.hasPrefix("NOAUTH") ? " Name a user with --user, and the password in DECREE_PASSWORD." : ""
-        throw QueryError(text + hint, isAnswer: true)
+        throw QueryError(text + (text.hasPrefix("NOAUTH") ? " " + passwordHint : ""), isAnswer: true)
     }
 
-    private mutating func reply(by deadline: DispatchTime) throws(QueryError) -> Reply {
-        while true {
-            do {
-                if let reply = try reader.next() { return reply }
-            } catch {
-                throw QueryError("\(address) answers '\(error.start)': is it a Decree node?")
+    func send(_ bytes: [UInt8]) { channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) }
+
+    /// An error is a reply too.
+    func reply(by deadline: DispatchTime) throws(QueryError) -> Reply {
+        try reader.withLock { (reader) throws(QueryError) in
+            while true {
+                do throws(MalformedReply) {
+                    if let reply = try reader.next() { return reply }
+                } catch {
+                    throw QueryError("\(address) answers '\(error.start)': is it a Decree node?")
+                }
+                guard reader.waitingBytes <= reader.bulkBytesMax else { throw QueryError("\(address) sends too much") }
+                guard let bytes = try receive(by: deadline) else { throw QueryError("\(address) does not answer in time") }
+                bytes.withUnsafeBytes { reader.append($0) }
             }
-            guard reader.waitingBytes <= ReplyReader.bulkBytesMax else { throw QueryError("\(address) sends too much") }
-            switch inbox.take(by: deadline) {
-            case .bytes(let bytes): bytes.withUnsafeReadableBytes { reader.append($0) }
-            case .ended(let reason): throw QueryError("\(address): \(reason)")
-            case nil: throw QueryError("\(address) does not answer in time")
-            }
+        }
+    }
+
+    /// What has come, without looking for replies. Nil if nothing comes in time.
+    func receive(by deadline: DispatchTime) throws(QueryError) -> [UInt8]? {
+        switch inbox.take(by: deadline, from: channel) {
+        case .bytes(let bytes): Array(bytes.readableBytesView)
+        case .ended(let reason): throw QueryError("\(address): \(reason)")
+        case nil: nil
         }
     }
 
@@ -157,9 +172,12 @@ extension Address {
     }
 }
 
-/// Queues a connection's input for the thread that waits for it.
-private final class Inbox: ChannelInboundHandler, Sendable {
+/// Queues a connection's input for the thread that waits for it. Nothing is read while that thread is far behind.
+private final class Inbox: ChannelDuplexHandler, Sendable {
     typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    private static let eventsMax: Int = 256
 
     enum Event: Sendable {
         case bytes(ByteBuffer)
@@ -170,10 +188,14 @@ private final class Inbox: ChannelInboundHandler, Sendable {
     private let count = DispatchSemaphore(value: 0)
 
     /// Nil if nothing comes in time.
-    func take(by deadline: DispatchTime) -> Event? {
+    func take(by deadline: DispatchTime, from channel: any Channel) -> Event? {
         guard count.wait(timeout: deadline) == .success else { return nil }
-        return events.withLock { $0.isEmpty ? nil : $0.removeFirst() }
+        let (event, count): (Event?, Int) = events.withLock { ($0.isEmpty ? nil : $0.removeFirst(), $0.count) }
+        if count == Self.eventsMax / 2 { channel.read() }
+        return event
     }
+
+    func read(context: ChannelHandlerContext) { if events.withLock({ $0.count }) < Self.eventsMax { context.read() } }
 
     private func add(_ event: Event) {
         events.withLock { $0.append(event) }
@@ -182,7 +204,7 @@ private final class Inbox: ChannelInboundHandler, Sendable {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { add(.bytes(unwrapInboundIn(data))) }
 
-    func channelInactive(context: ChannelHandlerContext) { add(.ended("the node has closed the connection")) }
+    func channelInactive(context: ChannelHandlerContext) { add(.ended("it has closed the connection")) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         add(.ended(NodeClient.reason(error)))

@@ -45,7 +45,7 @@ package final class TLSRelay {
     /// Tests the connection first, since the relay could only close a client's connection without giving a reason.
     private static func testedContext(_ address: Address, _ access: NodeAccess) throws(ExitFailure) -> NIOSSLContext? {
         do throws(QueryError) {
-            var client = try NodeClient(address, access)
+            let client = try NodeClient(address, access)
             _ = try client.ask(["PING"], timeoutSeconds: 5)
         } catch {
             guard error.isAnswer else { throw .unavailable("\(error)") }

@@ -56,7 +56,7 @@ enum SnapshotFile {
         try medium.fileSystem.sync(path)
     }
 
-    private static func upgrade(_ path: String, _ vfs: String?) throws(StorageError) {
+    static func upgrade(_ path: String, _ vfs: String?) throws(StorageError) {
         try Schema.upgrade(Database.connect(path, .readWrite, vfs: vfs), path, .table)
     }
 

@@ -109,7 +109,7 @@ struct OverlaidRows: Rows {
             let events = key == notified ? all.filter { $0 == .del } : all
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
         }
-        return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements)
+        return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements, cause: KeyChanges.Cause(mutation))
     }
 
     /// Returns what has changed since the last batch. By now that one has been written, or it is dropped with the table.

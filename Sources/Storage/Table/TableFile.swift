@@ -103,7 +103,9 @@ struct TableFile: ~Copyable {
     }
 
     /// The state machine's state other than the rows.
-    func machine() throws(StorageError) -> StateMachine {
+    func machine() throws(StorageError) -> StateMachine { try Self.machine(connection, path) }
+
+    static func machine(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> StateMachine {
         let records = try SessionRows.read(connection, path)
         let absentKeys = try AbsentKeyRows.read(connection, path)
         let deferred = try DeferredRows.read(connection, path)

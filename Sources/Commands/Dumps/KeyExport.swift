@@ -1,0 +1,70 @@
+package import RDB
+package import Rows
+
+/// Writes keys of a table into an RDB file. Only the groups of a stream are in memory as a whole.
+package struct KeyExport {
+    private let rows: any ReadableRows
+
+    /// Redis's own limit for the entries of one listpack.
+    private static let entriesMax: Int = 100
+
+    package init(_ rows: any ReadableRows) { self.rows = rows }
+
+    /// Returns false if the key has expired. `didWrite` is called after each piece, so that the bytes can leave.
+    package func write(_ key: Key, to file: inout RDBFileWriter, didWrite: (inout RDBFileWriter) throws -> Void) throws -> Bool {
+        let state: KeyState? = try rows.state(of: key)
+        switch try rows.content(of: key, state) {
+        case nil: return false
+        case .string(let value):
+            file.begin(key, .string, count: 1, expiresAt: state?.expiresAt, firstExpiry: nil)
+            file.write(.string(value))
+        case .collection(let collection):
+            var count: UInt64 = collection.kind == .stream ? 0 : collection.count
+            if collection.kind == .stream { try forEachPage(of: collection) { _ in count += 1 } }
+            let firstExpiry: Int64? = collection.kind == .hash ? collection.details.first.map(Int64.init(clamping:)) : nil
+            file.begin(key, KeyKind(collection.kind), count: count, expiresAt: state?.expiresAt, firstExpiry: firstExpiry)
+            try forEachPage(of: collection) {
+                file.write(try piece($0, of: collection))
+                try didWrite(&file)
+            }
+            if collection.kind == .stream, let end = try rows.streamWithoutEntries(collection) { file.write(.streamEnd(end)) }
+        }
+        try didWrite(&file)
+        return true
+    }
+
+    private func forEachPage(of collection: Collection, _ body: ([Element]) throws -> Void) throws {
+        let range: ElementRange =
+            switch collection.kind {
+            case .hash, .set, .sortedSet: MemberSubkey.all
+            case .list: ListPositions.all
+            case .stream: StreamSubkey.entries
+            }
+        var (page, byteCount): ([Element], Int) = ([], 0)
+        try rows.forEachElement(in: range, of: collection) { element in
+            page.append(element)
+            byteCount += element.subkey.count + element.value.count
+            if page.count == Self.entriesMax || byteCount >= RDBPiece.bytesMax {
+                try body(page)
+                (page, byteCount) = ([], 0)
+            }
+            return true
+        }
+        if !page.isEmpty { try body(page) }
+    }
+
+    private func piece(_ page: [Element], of collection: Collection) throws -> RDBPiece {
+        switch collection.kind {
+        case .list: .list(page.map(\.value))
+        case .set: .set(page.map { MemberSubkey.member($0.subkey) })
+        case .sortedSet: .sortedSet(page.map { RDBValue.Member(name: MemberSubkey.member($0.subkey), score: Score(bytes: $0.value)) })
+        case .stream: .entries(page.map { WholeStream.Entry(id: $0.streamID, fields: StreamFields.fields($0.value)) })
+        case .hash:
+            .hash(
+                try page.map {
+                    let time: UInt64? = collection.details.isEmpty ? nil : try rows.expiry(ofFieldAt: $0.subkey, of: collection)
+                    return RDBValue.Field(name: MemberSubkey.member($0.subkey), value: $0.value, expiresAt: time.map(Int64.init(clamping:)))
+                })
+        }
+    }
+}

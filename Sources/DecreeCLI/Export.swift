@@ -1,0 +1,24 @@
+import ArgumentParser
+import Operator
+import RDB
+
+struct Export: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        abstract: "Make an RDB file of a backup, which Redis and Valkey load.")
+
+    @Option(help: "What decree backup made: a directory, or the file of a single shard.", completion: .file())
+    var from: String
+
+    @Option(help: ArgumentHelp("A file that is not there yet.", valueName: "dump.rdb"))
+    var out: String
+
+    @Option(
+        name: .customLong("for"),
+        help: ArgumentHelp(
+            "The server that loads it. TTLs of hash fields need redis (7.4 or later) or valkey (9 or later).", valueName: "server"))
+    var dialect: RDBDialect = .common
+
+    func run() throws { try BackupExport(backup: from, out: out, dialect: dialect).run() }
+}
+
+extension RDBDialect: ExpressibleByArgument {}

@@ -1,0 +1,74 @@
+import ArgumentParser
+import ClusterFile
+import Foundation
+import Operator
+
+struct Import: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        abstract: "Copy the data of Redis or Valkey into a cluster: from its files, or from the running server and then its changes.",
+        discussion: """
+            The command can be interrupted at any time. Run it again with the same --data to go on. A running source is followed until you \
+            stop its clients and run the command with --cut-over. The source's password comes from DECREE_SOURCE_PASSWORD.
+            """)
+
+    @Option(
+        help: ArgumentHelp("An RDB file, an AOF or its directory, or redis://[USER@]HOST:PORT.", valueName: "source"), completion: .file())
+    var from: String
+
+    @OptionGroup var connection: Connection
+
+    @Flag(help: "Only say what the cluster could not take.")
+    var plan: Bool = false
+
+    @Flag(help: "Only compare the source with the cluster. Ends with 1 if they differ.")
+    var check: Bool = false
+
+    @Flag(help: "End once the source takes no more writes and the cluster has them all. This also ends an import that is running.")
+    var cutOver: Bool = false
+
+    @Flag(help: "With --cut-over: the source is gone, so end with the changes that have come.")
+    var withoutSource: Bool = false
+
+    @Flag(help: "First delete all keys and functions of the cluster, and begin anew.")
+    var flush: Bool = false
+
+    @Flag(help: "Keep the keys that the cluster has, unless the source has the same.")
+    var merge: Bool = false
+
+    @Flag(help: "Name the keys and commands that the cluster can't take, and go on without them.")
+    var skipUnsupported: Bool = false
+
+    @Option(help: "A directory for the import's progress, and for the snapshot and changes of a running source.", completion: .directory)
+    var data: String = "decree-import"
+
+    @Option(help: ArgumentHelp("How long the cluster may fail before the command ends.", valueName: "seconds"))
+    var wait: Int = 120
+
+    @Option(help: ArgumentHelp("The authority's certificate, where the source encrypts.", valueName: "authority.pem"))
+    var sourceTls: String?
+
+    @Option(help: ArgumentHelp("A certificate for the source, with its key in name.key or in the same file.", valueName: "name.pem"))
+    var sourceCertificate: String?
+
+    func validate() throws {
+        guard [plan, check, cutOver].count(where: \.self) <= 1 else { throw ValidationError("Give one of --plan, --check and --cut-over") }
+        guard !flush || !(merge || plan || check || withoutSource) else {
+            throw ValidationError("--flush does not go with --merge, --plan, --check or --without-source")
+        }
+        guard cutOver || !withoutSource else { throw ValidationError("--without-source needs --cut-over") }
+        guard 0...86_400 ~= wait else { throw ValidationError("--wait goes from 0 to 86400") }
+    }
+
+    func run() throws {
+        var options: ClusterImport.Options = ClusterImport.Options()
+        (options.cutsOver, options.isWithoutSource) = (cutOver, withoutSource)
+        (options.flushes, options.merges, options.skipsUnsupported) = (flush, merge, skipUnsupported)
+        let server: SourceServer? = try SourceServer(
+            url: from, password: ProcessInfo.processInfo.environment["DECREE_SOURCE_PASSWORD"], authorityPath: sourceTls,
+            certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil) })
+        let work: ClusterImport = try ClusterImport(
+            from: server.map { .server($0) } ?? .files(from), into: connection.access, folder: data, waitSeconds: wait, options)
+        guard plan || check else { return try work.run() }
+        guard try plan ? work.plan() : work.check() else { throw ExitCode(1) }
+    }
+}

@@ -1,0 +1,26 @@
+/// The commands and categories of Redis 8.8 and Valkey 9.1 that Decree lacks. A rule may name them, and changes nothing then. Any other
+/// unknown name is a typing error.
+enum ForeignCommands {
+    private static let names: Set<Substring> = Set(
+        """
+        arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek
+        arset asking client|capa client|import-source clusterscan cluster|addslots cluster|addslotsrange cluster|bumpepoch
+        cluster|cancelslotmigrations cluster|count-failure-reports cluster|countkeysinslot cluster|delslots cluster|delslotsrange
+        cluster|failover cluster|flushslot cluster|flushslots cluster|forget cluster|getkeysinslot cluster|getslotmigrations cluster|help
+        cluster|info cluster|keyslot cluster|links cluster|meet cluster|migrateslots cluster|migration cluster|myid cluster|myshardid
+        cluster|nodes cluster|replicas cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot
+        cluster|shards cluster|slaves cluster|slot-stats cluster|slots cluster|syncslots commandlog commandlog|get commandlog|help
+        commandlog|len commandlog|reset config|rewrite debug delex digest failover hotkeys hotkeys|get hotkeys|help hotkeys|reset
+        hotkeys|start hotkeys|stop increx lolwut migrate module|load module|loadex module|unload object|freq object|idletime pfdebug
+        pfselftest psync replconf replicaof restore-asking script|debug slaveof sync trimslots vadd vcard vdim vemb vgetattr vinfo
+        vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack
+        @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk
+        """.split(whereSeparator: \.isWhitespace))
+
+    /// The commands of the modules that come with these servers begin so.
+    private static let prefixes: [String] = [
+        "bf.", "cf.", "cms.", "ft.", "_ft.", "json.", "search.", "tdigest.", "timeseries.", "topk.", "ts.",
+    ]
+
+    static func contains(_ name: String) -> Bool { names.contains(name[...]) || prefixes.contains(where: name.hasPrefix) }
+}

@@ -1,0 +1,120 @@
+import Commands
+import Loops
+import RESP
+import Routing
+import Synchronization
+
+/// `LATENCY` and `MEMORY`, as far as they concern the node.
+enum DiagnosisCommands {
+    static let all: [CommandSpecification] = [
+        CommandSpecification(container: "latency", .server, since: "2.8.13", "A container for commands about latency.", latency),
+        CommandSpecification(container: "memory", .server, since: "4.0.0", "A container for commands about memory.", memory),
+    ]
+
+    private static let latency: [CommandSpecification] = [
+        event("doctor", arity: 2, "Says in words how slow commands have been.") { _, events, gateway in .verbatim(advice(events, gateway))
+        },
+        event("graph", arity: 3, "Draws the latest samples of an event.") { arguments, events, _ in
+            guard arguments.text(2) == LatencyEvents.name, let longest = events.samples.map(\.milliseconds).max() else {
+                return .error("ERR No samples available for event '\(arguments.prefix(2))'")
+            }
+            let bars: [String] = events.samples.map {
+                "\($0.second) \(String(repeating: "#", count: Int(1 + 59 * $0.milliseconds / max(longest, 1)))) \($0.milliseconds) ms\n"
+            }
+            return .verbatim(bars.joined())
+        },
+        .help("latency", .server, since: "2.8.13"),
+        // `LATENCY HISTOGRAM [command …]`
+        CommandSpecification(
+            "latency|histogram", arity: -2, .administrative, .server, tips: [.anyOutput], since: "7.0.0", complexity: "O(N)",
+            "Returns for each command how many calls took at most 1, 2, 4 … microseconds."
+        ) { arguments, _, gateway in
+            let names: Set<String> = Set((2..<arguments.count).map { arguments.text($0).lowercased() })
+            return .gathering { reply in
+                gateway.gather {
+                    $0.clock.totals
+                } completion: { loops in
+                    reply(loops.reduce(into: CommandTotals()) { $0.add($1) }.histograms(of: names))
+                }
+            }
+        },
+        event("history", arity: 3, "Returns the latest samples of an event.") { arguments, events, _ in
+            .array(
+                arguments.text(2) == LatencyEvents.name
+                    ? events.samples.map { .array([.integer($0.second), .integer($0.milliseconds)]) } : [])
+        },
+        event("latest", arity: 2, "Returns the latest and the longest sample of each event.") { _, events, _ in
+            .array(
+                events.samples.suffix(1).map {
+                    .array([.text(LatencyEvents.name), .integer($0.second), .integer($0.milliseconds), .integer(events.longest)])
+                })
+        },
+        event("reset", arity: -2, "Forgets the samples of some events, or of all.") { arguments, events, gateway in
+            guard arguments.count == 2 || (2..<arguments.count).contains(where: { arguments.text($0) == LatencyEvents.name }) else {
+                return .integer(0)
+            }
+            gateway.shared.latencyEvents.withLock { $0 = LatencyEvents() }
+            return .integer(events.samples.isEmpty ? 0 : 1)
+        },
+    ]
+
+    private static func event(
+        _ name: String, arity: Int, _ summary: String, reply: @escaping @Sendable (Arguments, LatencyEvents, Gateway) -> Reply
+    ) -> CommandSpecification {
+        CommandSpecification("latency|\(name)", arity: arity, .administrative, .server, tips: [.anyOutput], since: "2.8.13", summary) {
+            arguments, _, gateway in .reply(reply(arguments, gateway.shared.latencyEvents.withLock { $0 }, gateway))
+        }
+    }
+
+    private static func advice(_ events: LatencyEvents, _ gateway: Gateway) -> String {
+        let threshold: Int = gateway.options.slowLog.latencyMilliseconds
+        guard !events.samples.isEmpty else {
+            return threshold == 0
+                ? "Nothing is measured. CONFIG SET latency-monitor-threshold MILLISECONDS begins that.\n"
+                : "No command has taken \(threshold) ms.\n"
+        }
+        return
+            "There were slow commands in \(events.samples.count) seconds, the longest with \(events.longest) ms. A command's time includes "
+            + "the way to its leader and to a majority. SLOWLOG GET names the commands, and decree status shows lags and round trips.\n"
+    }
+
+    private static let memory: [CommandSpecification] = [
+        usage("doctor", "Says in words what takes the node's memory.") { usage in
+            .verbatim(
+                "The node has \(usage.resident >> 20) MiB, of which \(usage.clients >> 20) MiB are requests and replies of its clients. "
+                    + "Keys are on disk: cache-bytes in the cluster file bounds their caches.\n")
+        },
+        .help("memory", .server, since: "4.0.0"),
+        usage("malloc-stats", "Says that the allocator has no statistics.") { _ in
+            .verbatim("Stats not supported for the current allocator")
+        },
+        usage("purge", "Answers OK: the allocator returns memory by itself.") { _ in .ok },
+        usage("stats", "Returns what takes the node's memory.") { usage in
+            let fields: [(String, Int)] = [
+                ("peak.allocated", usage.peak), ("total.allocated", usage.resident), ("replication.backlog", 0), ("clients.slaves", 0),
+                ("clients.normal", usage.clients), ("keys.count", usage.keyCount), ("dataset.bytes", 0),
+                ("overhead.total", usage.resident),
+            ]
+            return .map(fields.flatMap { [.text($0), .integer(Int64($1))] })
+        },
+    ]
+
+    private typealias Usage = (peak: Int, resident: Int, clients: Int, keyCount: Int)
+
+    private static func usage(_ name: String, _ summary: String, reply: @escaping @Sendable (Usage) -> Reply) -> CommandSpecification {
+        CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: [.anyOutput], since: "4.0.0", summary) { _, _, gateway in
+            .gathering { completion in
+                gateway.info.countKeys(gateway) { sizes in
+                    gateway.service.info { sections in
+                        func number(_ name: String) -> Int {
+                            sections.lazy.flatMap(\.fields).first { $0.0 == name }.flatMap { Int($0.1) } ?? 0
+                        }
+                        let memory: ClientMemory = gateway.shared.memory
+                        let clients: Int = memory.unfinishedRequestBytes + memory.requests.bytes + memory.waitingReplyBytes
+                        completion(reply((number("used_memory_peak"), number("used_memory"), clients, Int(sizes.reduce(0, +)))))
+                    }
+                }
+            }
+        }
+    }
+}

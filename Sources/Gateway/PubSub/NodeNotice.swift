@@ -1,0 +1,21 @@
+import Rows
+package import ShardState
+
+/// A hint from one node to the others. It travels as a message on a shard channel that is no UTF-8, which a node of an earlier release ignores.
+package enum NodeNotice: String {
+    /// The hosts of clients that use a Sentinel, with spaces between them.
+    case sentinelHosts = "sentinel-hosts"
+    /// `ACL SETUSER` or one of its relatives has changed the users.
+    case users
+
+    private static let prefix: Bytes = [0xFF] + "decree:".utf8
+
+    init?(_ publication: Publication) {
+        guard publication.isSharded, publication.channel.starts(with: Self.prefix) else { return nil }
+        self.init(rawValue: String(decoding: publication.channel.dropFirst(Self.prefix.count), as: UTF8.self))
+    }
+
+    package func broadcast(_ payload: [UInt8] = []) -> Broadcast {
+        .published(Publication(channel: Self.prefix + rawValue.utf8, payload: payload, isSharded: true))
+    }
+}

@@ -1,0 +1,25 @@
+import NIOCore
+
+/// How many commands a second have come lately.
+struct RecentRate {
+    private static let window: TimeAmount = .seconds(1)
+
+    private var start: NIODeadline = .uptimeNanoseconds(0)
+    private var count: Int = 0
+    /// Of the window before.
+    private var earlierCount: Int = 0
+
+    mutating func add(at now: NIODeadline) {
+        if now - start >= Self.window {
+            let isNext: Bool = now - start < Self.window * 2
+            (start, earlierCount, count) = (isNext ? start + Self.window : now, isNext ? count : 0, 0)
+        }
+        count += 1
+    }
+
+    /// Of the last second. The part of it that lies in an older window counts in proportion.
+    func value(at now: NIODeadline) -> Int {
+        let age: Double = Double((now - start).nanoseconds) / Double(Self.window.nanoseconds)
+        return age < 1 ? count + Int(Double(earlierCount) * (1 - age)) : Int(Double(count) * max(2 - age, 0))
+    }
+}

@@ -1,0 +1,104 @@
+import ClusterFile
+import Foundation
+import Gateway
+import Logging
+import NIOCore
+import RESP
+import Replica
+import Routing
+import Sharding
+
+/// A node's users: those of its files, with the changes that the map holds. The node keeps a copy of these, so that it starts with them.
+actor NodeUsers {
+    private let path: String
+    private let runtime: NodeRuntimeHandle
+    private let log: Logger
+    private var files: Users
+    private var changes: UserChanges
+
+    /// Other nodes' requests may come in between.
+    private static let attemptsMax: Int = 20
+
+    init(files: Users, changes: UserChanges, directory: String, _ runtime: NodeRuntimeHandle, log: Logger) {
+        (self.files, self.changes, path, self.runtime, self.log) = (files, changes, Self.path(directory), runtime, log)
+    }
+
+    private static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
+
+    static func copy(in directory: String) throws(ExitFailure) -> UserChanges {
+        guard FileManager.default.fileExists(atPath: path(directory)) else { return UserChanges() }
+        guard let copy = (try? FileText.read(path(directory))).flatMap(decoded) else {
+            throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or delete it")
+        }
+        return copy
+    }
+
+    /// The event loop gets the users before another call can change them, so it ends with the newest.
+    private func useCurrent() async { try? await runtime.use(changes.applied(to: files))?.get() }
+
+    /// Reads the map once a second, until the task is cancelled. A notice of the node that has changed it is usually sooner.
+    func watch() async {
+        var hasRead: Bool = false
+        repeat {
+            if hasRead, await refresh(isLocal: true) { continue }
+            if await refresh(isLocal: false) { hasRead = true }
+        } while (try? await Task.sleep(for: .milliseconds(hasRead ? 1000 : 100))) != nil
+    }
+
+    /// Returns whether the map has answered.
+    private func refresh(isLocal: Bool) async -> Bool {
+        do { if let stored = try await MapTable(runtime).users(isLocal: isLocal) { await follow(stored) } } catch { return false }
+        return true
+    }
+
+    func use(files: Users) async {
+        self.files = files
+        await useCurrent()
+        log.notice("the users have been read again")
+        guard !changes.names.isEmpty else { return }
+        log.warning("ACL SETUSER or DELUSER overrides the files for \(changes.names.prefix(8).joined(separator: ", ")), until ACL LOAD")
+    }
+
+    /// Does nothing with changes that are no newer than the copy.
+    private func follow(_ stored: String) async {
+        guard let next = Self.decoded(stored), next.version > changes.version else { return }
+        changes = next
+        log.notice("the users have been changed by an ACL command")
+        do throws(ExitFailure) {
+            let file: OutputFile = try OutputFile(path, mode: 0o600)
+            try file.write(Array(stored.utf8))
+            try file.finish()
+        } catch { log.error("after a restart this node would have former users until it reads the map: \(error)") }
+        await useCurrent()
+    }
+
+    private static func decoded(_ text: String) -> UserChanges? { try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) }
+
+    /// Nil asks only to read the map again.
+    func reply(to request: UsersRequest?) async -> AdministrationReply {
+        guard let request else { return await refresh(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
+        let table: MapTable = MapTable(runtime)
+        for _ in 0..<Self.attemptsMax {
+            let stored: String?
+            do { stored = try await table.users(isLocal: false) } catch { return .refused("UNAVAILABLE \(error)") }
+            guard await !runtime.hasMapOfEarlierRelease() else {
+                return .refused("ERR a node of an earlier release would not know of the change: upgrade all nodes, or edit the users' file")
+            }
+            if let stored { await follow(stored) }
+            var next: UserChanges = changes
+            let reply: Reply
+            do { reply = try next.apply(request, files: files) } catch { return .refused(error.text) }
+            let text: String = JSONText.of(next)
+            switch await table.replaceUsers(stored, with: text) {
+            case .failure(let failure): return .refused(failure.text)
+            case .success(false): continue
+            case .success(true):
+                await follow(text)
+                await runtime.tellPeers(.users)
+                if case .integer(let count) = reply { return .count(Int(count)) }
+                return .done
+            }
+        }
+        return .refused("TRYAGAIN others change the users all the time: nothing has happened")
+    }
+}

@@ -1,0 +1,65 @@
+package import ClusterFile
+import Commands
+import Foundation
+import Node
+package import RDB
+import Rows
+import ShardState
+import Sharding
+import Storage
+
+/// `decree export`: makes one RDB file of a backup's shards.
+package struct BackupExport {
+    private let paths: [String]
+    private let out: String
+    private let dialect: RDBDialect
+
+    package init(backup: String, out: String, dialect: RDBDialect) throws(ExitFailure) {
+        (self.out, self.dialect) = (out, dialect)
+        guard !FileManager.default.fileExists(atPath: out) else { throw .configuration("\(out) is there already: name a new file") }
+        var isDirectory: ObjCBool = false
+        guard FileManager.default.fileExists(atPath: backup, isDirectory: &isDirectory) else {
+            throw .configuration("\(backup) is not there: name the directory or the file that decree backup has made")
+        }
+        guard isDirectory.boolValue else {
+            paths = [backup]
+            return
+        }
+        let shards: [BackupManifest.Shard] = try BackupManifest.read(backup).shards
+        for shard in shards { try RestorePlan.check("\(backup)/\(shard.file)", shard) }
+        paths = shards.map { "\(backup)/\($0.file)" }
+    }
+
+    package func run() throws {
+        let file: OutputFile = try OutputFile(out)
+        var writer: RDBFileWriter = RDBFileWriter(dialect)
+        var (keyCount, libraries, progress): (Int, Set<Bytes>, PeriodicLine) = (0, [], PeriodicLine())
+        do {
+            for path in paths {
+                let table: BackupRows = try BackupRows(path: path, scratchPath: out + ".sqlite.part")
+                // Every shard has all libraries.
+                for library in table.libraries where libraries.insert(library.name).inserted { writer.write(library: library.source) }
+                try table.forEachKey { key, rows in
+                    let isWritten: Bool = try KeyExport(rows).write(key, to: &writer) { writer in
+                        try checkDialect(of: writer, key)
+                        if writer.byteCount >= 1 << 20 { try file.write(writer.takeBytes()) }
+                    }
+                    keyCount += isWritten ? 1 : 0
+                    progress.print("has written \(keyCount) keys")
+                }
+            }
+        } catch let error as StorageError {
+            throw ExitFailure(error)
+        }
+        try file.write(writer.finish())
+        try file.finish()
+        printNow("\(out) has \(keyCount) keys and \(libraries.count) function libraries")
+    }
+
+    private func checkDialect(of writer: RDBFileWriter, _ key: Key) throws {
+        guard dialect == .common, writer.dependsOnDialect else { return }
+        throw ExitFailure.usage(
+            "Redis and Valkey store \(KeyText.quoted(Database.name(of: key))) in different ways, as they do TTLs of hash fields: "
+                + "add --for redis (7.4 or later) or --for valkey (9 or later)")
+    }
+}

@@ -1,0 +1,80 @@
+import ClusterFile
+import Foundation
+import Node
+
+/// The files of an import that is under way: its state, and what a running source has sent. One process at a time uses them.
+final class ImportFolder {
+    let path: String
+    private var lock: Int32 = -1
+    /// Held by a process that waits for the cut-over. A lock ends with its process, so no request is left behind.
+    private var request: Int32 = -1
+
+    var snapshotPath: String { path + "/snapshot.rdb" }
+    private var statePath: String { path + "/import.json" }
+    private var lockPath: String { path + "/import.lock" }
+    private var requestPath: String { path + "/cut-over.lock" }
+
+    init(_ path: String) throws(ExitFailure) {
+        self.path = path
+        guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw OutputFile.failure("make", path) }
+    }
+
+    deinit { for descriptor in [lock, request] where descriptor >= 0 { close(descriptor) } }
+
+    /// Returns false if another process has the folder.
+    func tryToLock() throws(ExitFailure) -> Bool {
+        if lock < 0 { lock = try Self.opened(lockPath) }
+        return flock(lock, LOCK_EX | LOCK_NB) == 0
+    }
+
+    /// Returns once the other process has ended.
+    func askForCutOver() throws(ExitFailure) {
+        request = try Self.opened(requestPath)
+        guard flock(request, LOCK_SH) == 0, flock(lock, LOCK_EX) == 0 else { throw OutputFile.failure("lock", lockPath) }
+    }
+
+    var isCutOverAskedFor: Bool {
+        let descriptor: Int32 = open(requestPath, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return flock(descriptor, LOCK_EX | LOCK_NB) != 0
+    }
+
+    private static func opened(_ path: String) throws(ExitFailure) -> Int32 {
+        let descriptor: Int32 = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
+        return descriptor
+    }
+
+    func readState() throws(ExitFailure) -> ImportState? {
+        guard let data = FileManager.default.contents(atPath: statePath) else { return nil }
+        guard let state = try? JSONDecoder().decode(ImportState.self, from: data) else {
+            throw .inputOutput("\(statePath) is damaged: begin anew with --flush")
+        }
+        return state
+    }
+
+    func save(_ state: ImportState) throws(ExitFailure) {
+        let file: OutputFile = try OutputFile(statePath)
+        try file.write(Array(JSONText.of(state).utf8))
+        try file.finish()
+    }
+
+    /// Leaves files that are not an import's.
+    func removeData() {
+        unlink(snapshotPath)
+        for start in ChangeSpool.starts(in: path) { unlink(ChangeSpool.path(start, in: path)) }
+    }
+
+    func removeState() {
+        unlink(statePath)
+        removeData()
+    }
+
+    func remove() {
+        removeState()
+        unlink(requestPath)
+        unlink(lockPath)
+        rmdir(path)
+    }
+}

@@ -1,0 +1,78 @@
+import Rows
+
+/// Where a request comes from. The same source gives the same requests at the same positions in every run.
+struct ImportPosition: Codable, Hashable, Comparable {
+    /// Counts the source's files. The changes of a running server come after its snapshot.
+    var part: Int = 0
+    /// Of the key or the command in that part.
+    var offset: Int = 0
+    /// Counts the requests for that key or command, from 1.
+    var index: Int = 0
+
+    static func < (left: ImportPosition, right: ImportPosition) -> Bool {
+        (left.part, left.offset, left.index) < (right.part, right.offset, right.index)
+    }
+}
+
+extension ImportPosition {
+    var text: Bytes { Bytes(numbers: [part, offset, index].map(UInt64.init)) }
+
+    init?(text: Bytes) {
+        guard let numbers = [UInt64](text: text)?.map({ Int(clamping: $0) }), numbers.count == 3 else { return nil }
+        self.init(part: numbers[0], offset: numbers[1], index: numbers[2])
+    }
+}
+
+/// What an import has to know when it is run again.
+struct ImportState: Codable, Hashable {
+    enum Phase: String, Codable {
+        /// `--flush` has yet to empty the cluster.
+        case flushing
+        case writing
+        /// All requests are done. The markers and the held times are left.
+        case finishing
+        case finished
+    }
+
+    /// The point in a server's history at which its snapshot was taken.
+    struct Replication: Codable, Hashable {
+        var id: String
+        let offset: Int
+    }
+
+    /// The shards of the cluster at one time. Each has the name of a marker within its keys.
+    struct Layout: Codable, Hashable {
+        let lowerBounds: [Bytes]
+        let markers: [Bytes]
+
+        func shard(of key: Key) -> Int {
+            var (low, high): (Int, Int) = (0, lowerBounds.count)
+            while high - low > 1 {
+                if case let middle = (low + high) / 2, key.precedes(lowerBounds[middle]) { high = middle } else { low = (low + high) / 2 }
+            }
+            return low
+        }
+    }
+
+    /// Part of the markers' names.
+    let id: String
+    let source: String
+    let cluster: String
+    /// The cluster may have other keys than the source's.
+    let isMerging: Bool
+    var phase: Phase
+    var replication: Replication?
+    /// All requests up to here are done, and `database` is selected there. The markers say which later ones are.
+    var done: ImportPosition = ImportPosition()
+    var database: Int64 = 0
+    /// The newest is the last.
+    var layouts: [Layout] = []
+    /// Those that may have markers.
+    var databases: Set<UInt8> = []
+    /// Whether a marker has to be in the cluster.
+    var hasMarkers: Bool = false
+    var holdsKeys: Bool = false
+    var holdsFields: Bool = false
+    /// Keys and commands that were left out, or have failed.
+    var skippedCount: Int = 0
+}

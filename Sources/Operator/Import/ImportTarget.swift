@@ -1,0 +1,131 @@
+import ClusterFile
+import Commands
+import Foundation
+import Gateway
+import Paxos
+import RESP
+import Rows
+import Sharding
+
+/// The cluster into which an import writes. If a node fails, it goes on at another one.
+final class ImportTarget {
+    /// The error codes after which the same request may succeed.
+    private static let passingErrors: [String] = ["UNAVAILABLE", "BUSY", "TRYAGAIN", "INDETERMINATE", "DISKFULL", "READONLY", "STALE"]
+
+    private(set) var cluster: ClusterDescription
+    private let access: NodeAccess
+    private let waitSeconds: Int
+    private var address: Address
+    private var clients: [NodeClient] = []
+    private var failureCount: Int = 0
+
+    init(_ access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
+        (self.access, self.waitSeconds) = (access, waitSeconds)
+        do { address = try Address(text: access.endpoint) } catch { throw .usage("--endpoint: \(error)") }
+        do { cluster = try Self.cluster(try NodeClient(address, access)) } catch {
+            throw error as? ExitFailure ?? .unavailable("\(error); name a node of Decree with --endpoint HOST:PORT")
+        }
+    }
+
+    private static func cluster(_ client: NodeClient) throws -> ClusterDescription {
+        try ParsedFile(text: try client.ask(["DECREE", "CONFIG"], timeoutSeconds: 10).text ?? "", name: "the node's cluster file").cluster
+    }
+
+    /// Accepts what the nodes accept.
+    var parser: CommandParser {
+        var limits: GatewayLimits = GatewayLimits()
+        limits.fit(cluster.settings)
+        return CommandParser(cluster.settings, limits, wallClockMicroseconds: { 0 }, random: { 0 })
+    }
+
+    /// One of several connections to the same node.
+    func client(_ index: Int) throws(QueryError) -> NodeClient {
+        while clients.count <= index {
+            let client: NodeClient = try NodeClient(address, access, replyBytesMax: 256 << 20)
+            _ = try client.ask(["PING"], timeoutSeconds: 10)
+            clients.append(client)
+        }
+        return clients[index]
+    }
+
+    static func bytes(of requests: [[Bytes]], in database: Database) -> Bytes {
+        var bytes: Bytes = Reply.request(["SELECT", String(database.number)])
+        for words in requests { bytes += Reply.strings(words).bytes(as: .resp2) }
+        return bytes
+    }
+
+    /// The replies to what `bytes` has made of so many requests. Throws if one of them is a passing error.
+    func replies(_ count: Int, from client: NodeClient) throws -> [Reply] {
+        let seconds: Int = 10 + 2 * Int(cluster.settings.requestTimeout.nanoseconds / 1_000_000_000)
+        let all: [Reply] = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds)) }
+        for case .error(let text) in all {
+            if Self.passingErrors.contains(where: text.hasPrefix) { throw QueryError(text, isAnswer: true) }
+            if text.hasPrefix("NOPERM") || text.hasPrefix("NOAUTH") {
+                throw ExitFailure.configuration("\(text): an import needs a user that may do everything")
+            }
+        }
+        return Array(all.dropFirst())
+    }
+
+    /// One attempt.
+    func attempt(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
+        let client: NodeClient = try client(0)
+        client.send(Self.bytes(of: requests, in: database))
+        return try replies(requests.count, from: client)
+    }
+
+    /// For requests that bear being sent twice.
+    func ask(_ requests: [[Bytes]], in database: Database) throws -> [Reply] { try retrying { _ in try attempt(requests, in: database) } }
+
+    /// Calls `body` again after a `QueryError`, with new connections and the current shards. `body` is told whether it has failed before.
+    func retrying<Value>(_ body: (_ isRetry: Bool) throws -> Value) throws -> Value {
+        var firstFailure: ContinuousClock.Instant?
+        while true {
+            do {
+                if firstFailure != nil { cluster = try Self.cluster(try client(0)) }
+                return try body(firstFailure != nil)
+            } catch let error as QueryError {
+                if firstFailure == nil { printNow("tries again after: \(error)") }
+                let since: ContinuousClock.Instant = firstFailure ?? .now
+                guard since.duration(to: .now) < .seconds(waitSeconds) else {
+                    throw ExitFailure.unavailable("the cluster has failed for \(waitSeconds) s: \(error). Run the command again to go on")
+                }
+                (firstFailure, clients) = (since, [])
+                let addresses: [Address] = ((try? Address(text: access.endpoint)).map { [$0] } ?? []) + cluster.nodes.map(\.client)
+                failureCount += 1
+                address = addresses[failureCount % addresses.count]
+                Thread.sleep(forTimeInterval: 0.1)
+            }
+        }
+    }
+
+    /// The databases that have keys, and how many.
+    func sizes() throws -> [(database: Database, count: Int64)] {
+        try Database.all.compactMap { database in
+            let reply: Reply = try ask([[Bytes(word: "DBSIZE")]], in: database)[0]
+            guard case .integer(let count) = reply else { throw ExitFailure.unavailable("DBSIZE is answered with \(reply)") }
+            return count > 0 ? (database, count) : nil
+        }
+    }
+
+    func forEachPageOfKeys(in database: Database, _ body: ([Bytes]) throws -> Void) throws {
+        var cursor: Bytes = Bytes(word: 0)
+        repeat {
+            let reply: Reply = try ask([[Bytes(word: "SCAN"), cursor, Bytes(word: "COUNT"), Bytes(word: 2000)]], in: database)[0]
+            guard reply.items.count == 2, let next = reply.items[0].bulk else {
+                throw ExitFailure.unavailable("SCAN is answered with \(reply). Run the command again to go on")
+            }
+            try body(reply.items[1].items.compactMap(\.bulk))
+            cursor = next
+        } while cursor != Bytes(word: 0)
+    }
+}
+
+extension Database {
+    static let all: [Database] = (0..<Int64(count)).compactMap(Database.init)
+}
+
+extension Reply {
+    var bulk: Bytes? { if case .bulk(let bytes) = self { bytes } else { nil } }
+    var errorText: String? { if case .error(let text) = self { text } else { nil } }
+}

@@ -1,0 +1,218 @@
+import ClusterFile
+import RESP
+import Rows
+import Sharding
+
+/// Writes an import's requests exactly once and in their order, whichever process or node fails.
+///
+/// The requests of one shard and database form a lane. They go in transactions, each of which also writes its last position into the lane's
+/// marker, a hash within the shard's keys. A transaction watches its marker. After a failure the marker is changed and then read, so a
+/// transaction that is still on its way can no longer happen, and the marker says whether it has.
+final class ImportWriter {
+    private struct Lane: Hashable {
+        let layout: Int
+        let shard: Int
+        let database: Database
+    }
+
+    static let markerName: String = "decree-import:"
+    private static let wordsMax: Int = 6000
+    private static let bytesMax: Int = 1 << 20
+    private static let connectionsMax: Int = 8
+
+    /// Changes are saved before a request relies on them.
+    var state: ImportState
+    private var saved: (state: ImportState, time: ContinuousClock.Instant)
+    private let folder: ImportFolder
+    private let target: ImportTarget
+    private let times: HeldTimes
+    /// Throws unless the import is to go on without the request.
+    private let refuse: (_ subject: String, _ reason: String) throws -> Void
+    private var batch: [ImportRequest] = []
+    private var size: (words: Int, bytes: Int) = (0, 0)
+    /// What the markers have said.
+    private var markers: [Lane: ImportPosition] = [:]
+
+    var savedPosition: ImportPosition { saved.state.done }
+    var isEmpty: Bool { batch.isEmpty }
+
+    init(
+        _ state: ImportState, _ folder: ImportFolder, _ target: ImportTarget, times: HeldTimes,
+        refuse: @escaping (String, String) throws -> Void
+    )
+        throws
+    {
+        (self.state, self.folder, self.target, self.times, self.refuse) = (state, folder, target, times, refuse)
+        saved = (state, .now)
+        try folder.save(state)
+        guard state.phase == .writing, try !target.retrying({ _ in try hasMarkers() }), state.hasMarkers else { return }
+        throw ExitFailure.configuration("the cluster no longer has what the import in \(folder.path) has written: begin anew with --flush")
+    }
+
+    private var allLanes: [Lane] {
+        let databases: [Database] = Database.all.filter { state.databases.contains($0.number) }
+        return state.layouts.enumerated().flatMap { index, layout in
+            layout.markers.indices.flatMap { shard in databases.map { Lane(layout: index, shard: shard, database: $0) } }
+        }
+    }
+
+    private func hasMarkers() throws -> Bool {
+        try fence(allLanes)
+        return !markers.isEmpty
+    }
+
+    private func marker(_ lane: Lane) -> Bytes { state.layouts[lane.layout].markers[lane.shard] }
+
+    private func lane(of request: ImportRequest, layout: Int) -> Lane {
+        Lane(layout: layout, shard: state.layouts[layout].shard(of: request.database.stored(request.key)), database: request.database)
+    }
+
+    private func isDone(_ request: ImportRequest) -> Bool {
+        !markers.isEmpty
+            && state.layouts.indices.contains { markers[lane(of: request, layout: $0)].map { request.position <= $0 } ?? false }
+    }
+
+    func save() throws {
+        if state != saved.state { try folder.save(state) }
+        saved = (state, .now)
+    }
+
+    /// All requests before this position have been added, and none is waiting.
+    func reached(_ position: ImportPosition, database: Int64) throws {
+        if state.done < position { (state.done, state.database) = (position, database) }
+        if saved.time.duration(to: .now) > .seconds(1) { try save() }
+    }
+
+    func add(_ request: ImportRequest) throws {
+        guard request.position > state.done else { return }
+        let byteCount: Int = request.byteCount
+        if request.kind != .usual || size.words + request.words.count > Self.wordsMax || size.bytes + byteCount > Self.bytesMax {
+            try flush()
+        }
+        if case .clusterWide(let deletesKeys) = request.kind { return try send(clusterWide: request, deletesKeys: deletesKeys) }
+        batch.append(request)
+        size = (size.words + request.words.count, size.bytes + byteCount)
+        if request.kind == .alone { try flush() }
+    }
+
+    /// No marker records such a request, so the state does: it is repeated only while nothing has come after it.
+    private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
+        if deletesKeys { state.hasMarkers = false }
+        try save()
+        let error: String? = try target.ask([request.words], in: request.database)[0].errorText
+        if let error, !error.contains("Library not found") { try refuse(request.subject, error) }
+        try reached(request.position, database: Int64(request.database.number))
+        try save()
+    }
+
+    func flush() throws {
+        guard let last = batch.last else { return }
+        let requests: [ImportRequest] = exchange(&batch, with: [])
+        size = (0, 0)
+        try write(requests)
+        try reached(last.position, database: Int64(last.database.number))
+    }
+
+    private func write(_ requests: [ImportRequest]) throws {
+        var rest: [ImportRequest] = requests
+        var uncertain: [Lane] = []
+        var splitCount: Int = 0
+        while case let refusal = try target.retrying({ isRetry in
+            if isRetry { try fence(uncertain) }
+            rest.removeAll(where: isDone)
+            return try attempt(rest, &uncertain, &splitCount)
+        }), let (refused, reason) = refusal {
+            rest.removeAll(where: isDone)
+            if refused.count > 1 {
+                // The transaction as a whole was too much.
+                try write(Array(rest.prefix(rest.count / 2)))
+                return try write(Array(rest.dropFirst(rest.count / 2)))
+            }
+            try refuse(refused[0].subject, reason)
+            rest.removeAll { $0.position == refused[0].position }
+        }
+    }
+
+    /// Returns requests that were refused, with the reason. Nothing of their lane has happened then.
+    private func attempt(_ requests: [ImportRequest], _ uncertain: inout [Lane], _ splitCount: inout Int) throws -> (
+        [ImportRequest], String
+    )? {
+        try prepare(for: requests)
+        let layout: Int = state.layouts.count - 1
+        let lanes: [(key: Lane, value: [ImportRequest])] = Array(Dictionary(grouping: requests) { lane(of: $0, layout: layout) })
+        for start in stride(from: 0, to: lanes.count, by: Self.connectionsMax) {
+            let wave: [(lane: Lane, requests: [ImportRequest], client: NodeClient)] =
+                try lanes[start...].prefix(Self.connectionsMax).enumerated().map { ($1.key, $1.value, try target.client($0)) }
+            for (lane, _, client) in wave {
+                client.send(ImportTarget.bytes(of: [[Bytes(word: "WATCH"), marker(lane)]], in: lane.database))
+            }
+            // A `WATCH` that came late would miss the fence. So its answer comes first.
+            for (_, _, client) in wave {
+                if let error = try target.replies(1, from: client)[0].errorText { throw ExitFailure.unavailable("WATCH fails: \(error)") }
+            }
+            uncertain = wave.map(\.lane)
+            for (lane, requests, client) in wave { client.send(ImportTarget.bytes(of: transaction(requests, lane), in: lane.database)) }
+            var refusal: ([ImportRequest], String)?
+            for (lane, requests, client) in wave {
+                refusal = try take(try target.replies(requests.count + 3, from: client), to: requests, lane, &splitCount) ?? refusal
+            }
+            if let refusal { return refusal }
+        }
+        return nil
+    }
+
+    private func transaction(_ requests: [ImportRequest], _ lane: Lane) -> [[Bytes]] {
+        let mark: [Bytes] = [Bytes(word: "HSET"), marker(lane), Bytes(word: "position"), requests[requests.count - 1].position.text]
+        return [[Bytes(word: "MULTI")]] + requests.map(\.words) + [mark, [Bytes(word: "EXEC")]]
+    }
+
+    private func take(_ replies: [Reply], to requests: [ImportRequest], _ lane: Lane, _ splitCount: inout Int) throws
+        -> ([ImportRequest], String)?
+    {
+        if case .array(let results)? = replies.last {
+            markers[lane] = requests.last?.position
+            state.hasMarkers = true
+            for case (let request, .error(let text)) in zip(requests, results) { try refuse(request.subject, text) }
+            return nil
+        }
+        guard let index = replies.firstIndex(where: { $0.errorText != nil }), let text = replies[index].errorText else {
+            throw QueryError("a marker was changed meanwhile")
+        }
+        // A split may have come in between. The retry asks for the shards again.
+        if text.hasPrefix("CROSSSHARD") {
+            splitCount += 1
+            if splitCount < 20 { throw QueryError(text, isAnswer: true) }
+        }
+        return (1...requests.count ~= index ? [requests[index - 1]] : requests, text)
+    }
+
+    /// The state has to name every marker before it is written, and say that times are held.
+    private func prepare(for requests: [ImportRequest]) throws {
+        let before: ImportState = state
+        let shards: [ShardDescription] = target.cluster.shards
+        if state.layouts.last?.lowerBounds != shards.map(\.keys.lower) {
+            let name: Bytes = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
+            let markers: [Bytes] = shards.map(\.keys).map { $0.lower + ($0.contains($0.lower + name + [0xFF]) ? [] : [0]) + name }
+            state.layouts.append(ImportState.Layout(lowerBounds: shards.map(\.keys.lower), markers: markers))
+        }
+        for request in requests { state.databases.insert(request.database.number) }
+        (state.holdsKeys, state.holdsFields) = (state.holdsKeys || times.hasHeldKeys, state.holdsFields || times.hasHeldFields)
+        if state != before { try save() }
+    }
+
+    private func fence(_ lanes: [Lane]) throws {
+        for (database, lanes) in Dictionary(grouping: lanes, by: \.database) {
+            let fences: [[Bytes]] = lanes.map { [Bytes(word: "HINCRBY"), marker($0), Bytes(word: "fence"), Bytes(word: 1)] }
+            let reads: [[Bytes]] = lanes.map { [Bytes(word: "HGET"), marker($0), Bytes(word: "position")] }
+            let replies: [Reply] = try target.attempt(fences + reads, in: database)
+            if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(error, isAnswer: true) }
+            for (lane, reply) in zip(lanes, replies[lanes.count...]) { markers[lane] = reply.bulk.flatMap(ImportPosition.init(text:)) }
+        }
+    }
+
+    func removeMarkers() throws {
+        for (database, lanes) in Dictionary(grouping: allLanes, by: \.database) {
+            _ = try target.ask(lanes.map { [Bytes(word: "DEL"), marker($0)] }, in: database)
+        }
+    }
+}

@@ -1,0 +1,139 @@
+package import ClusterFile
+import Foundation
+import RESP
+import Rows
+import Sharding
+import Synchronization
+
+/// A running Redis or Valkey, to which an import connects as its replica.
+package struct SourceServer: Sendable {
+    let address: Address
+    private let access: NodeAccess
+
+    private static let systemAuthorities: String = "/etc/ssl/certs/ca-certificates.crt"
+    /// A server sends a line feed each second while it saves, and a ping every ten seconds afterwards.
+    static let silenceSecondsMax: Int = 60
+
+    /// `redis://[user[:password]@]host[:port]`, or `rediss://` for TLS. Nil for a path.
+    package init?(url text: String, password: String?, authorityPath: String?, certificate: ClientCertificate?) throws(ExitFailure) {
+        guard text.contains("://") else { return nil }
+        guard let url = URLComponents(string: text), let scheme = url.scheme?.lowercased(), let host = url.host,
+            ["redis", "rediss", "valkey", "valkeys"].contains(scheme), let address = try? Address(text: "\(host):\(url.port ?? 6379)")
+        else { throw .usage("--from: write redis://HOST:PORT or rediss://HOST:PORT, with USER@ before the host if there are users") }
+        guard ["", "/", "/0"].contains(url.path) else { throw .usage("--from: all databases are imported, so name none after the port") }
+        self.address = address
+        let user: String? = url.user?.isEmpty == false ? url.user : nil
+        access = NodeAccess(
+            endpoint: address.description, user: user, password: url.password ?? password ?? (user == nil ? nil : ""),
+            authorityPath: authorityPath ?? (scheme.hasSuffix("ss") || scheme == "valkeys" ? Self.systemAuthorities : nil),
+            certificate: certificate)
+    }
+
+    private func connect() throws(QueryError) -> NodeClient {
+        let client: NodeClient = try NodeClient(address, access, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
+        _ = try client.ask(["PING"], timeoutSeconds: 10)
+        return client
+    }
+
+    /// The offset that the server's replication stream has reached, and the name of that stream.
+    func replication() throws(QueryError) -> ImportState.Replication {
+        let lines: [Substring] =
+            try connect().ask(["INFO", "replication"], timeoutSeconds: 10).text?.split(whereSeparator: \.isNewline) ?? []
+        func field(_ name: String) -> String? { lines.first { $0.hasPrefix(name + ":") }.map { String($0.dropFirst(name.count + 1)) } }
+        guard let id = field("master_replid"), let offset = field("master_repl_offset").flatMap({ Int($0) }) else {
+            throw QueryError("INFO has no replication offset", isAnswer: true)
+        }
+        return ImportState.Replication(id: id, offset: offset)
+    }
+
+    /// Sends `PSYNC`, and returns the words of its answer.
+    func synchronize(id: String, from offset: Int) throws(QueryError) -> (stream: ReplicationStream, answer: [Substring]) {
+        let client: NodeClient = try connect()
+        // Valkey sends the TTLs of hash fields only to a replica of version 9. Older servers refuse what they do not know.
+        for options in [["capa", "eof", "capa", "psync2"], ["version", "9.1.0"]] {
+            do throws(QueryError) { _ = try client.ask(["REPLCONF"] + options, timeoutSeconds: 10) } catch {
+                guard error.isAnswer else { throw error }
+            }
+        }
+        client.send(Reply.request(["PSYNC", id, String(offset)]))
+        let stream: ReplicationStream = ReplicationStream(client)
+        let line: String = try stream.line()
+        guard line.hasPrefix("+") else { throw QueryError("PSYNC is refused: \(line.dropFirst())", isAnswer: true) }
+        return (stream, line.dropFirst().split(separator: " "))
+    }
+
+    /// Writes a snapshot of the server into a file. The stream continues with the changes after it.
+    func snapshot(to path: String, progress: (Int) -> Void) throws(ExitFailure) -> (ReplicationStream, ImportState.Replication) {
+        do {
+            let (stream, answer) = try synchronize(id: "?", from: -1)
+            guard answer.count == 3, answer[0] == "FULLRESYNC", let offset = Int(answer[2]), 0..<1 << 62 ~= offset else {
+                throw QueryError("PSYNC is answered with \(answer.joined(separator: " "))")
+            }
+            let file: OutputFile = try OutputFile(path, mode: 0o600)
+            var byteCount: Int = 0
+            try stream.readSnapshot {
+                try file.write($0)
+                byteCount += $0.count
+                progress(byteCount)
+            }
+            try file.finish()
+            return (stream, ImportState.Replication(id: String(answer[1]), offset: offset))
+        } catch {
+            let hint: String = (error as? QueryError)?.isAnswer == true ? ". If it takes no replica, import its RDB file" : ""
+            throw error as? ExitFailure ?? .unavailable("the source gives no snapshot: \(error)\(hint)")
+        }
+    }
+}
+
+/// What a server sends after `PSYNC`.
+final class ReplicationStream: Sendable {
+    let client: NodeClient
+    /// What has come behind the last line, or behind the snapshot.
+    private let pending: Mutex<Bytes> = Mutex([])
+
+    init(_ client: NodeClient) { self.client = client }
+
+    /// Nil if nothing comes in time.
+    func bytes(within time: DispatchTimeInterval) throws(QueryError) -> Bytes? {
+        let early: Bytes = pending.withLock { exchange(&$0, with: []) }
+        return early.isEmpty ? try client.receive(by: .now() + time) : early
+    }
+
+    private func bytes() throws(QueryError) -> Bytes {
+        guard let bytes = try bytes(within: .seconds(SourceServer.silenceSecondsMax)) else { throw QueryError("it has fallen silent") }
+        return bytes
+    }
+
+    /// Skips empty lines.
+    fileprivate func line() throws(QueryError) -> String {
+        var (line, rest): (Bytes, ArraySlice<UInt8>) = ([], [])
+        defer { pending.withLock { $0 = Bytes(rest) } }
+        while line.count < 1024 {
+            if rest.isEmpty { rest = try bytes()[...] }
+            guard let byte = rest.popFirst(), byte != UInt8(ascii: "\r") else { continue }
+            if byte != UInt8(ascii: "\n") { line.append(byte) } else if !line.isEmpty { break }
+        }
+        return String(decoding: line, as: UTF8.self)
+    }
+
+    /// A snapshot comes after its length. One that is saved straight into the connection ends with a mark instead.
+    fileprivate func readSnapshot(_ take: (Bytes) throws -> Void) throws {
+        let header: String = try line()
+        if header.hasPrefix("$EOF:") {
+            var (mark, held): (Bytes, Bytes) = (Bytes(header.utf8.dropFirst(5)), [])
+            repeat {
+                held += try bytes()
+                try take(Bytes(held.dropLast(mark.count)))
+                held = Bytes(held.suffix(mark.count))
+            } while held != mark
+            return
+        }
+        guard header.hasPrefix("$"), var left = Int(header.dropFirst()), left >= 0 else { throw QueryError("it answers '\(header)'") }
+        while left > 0 {
+            let bytes: Bytes = try bytes()
+            try take(Bytes(bytes.prefix(left)))
+            pending.withLock { $0 = Bytes(bytes.dropFirst(left)) }
+            left -= min(left, bytes.count)
+        }
+    }
+}

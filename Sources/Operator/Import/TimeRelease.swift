@@ -1,0 +1,78 @@
+import ClusterFile
+import RESP
+import Rows
+import Sharding
+
+/// Moves the times of `HeldTimes` back. A script changes only a time that is still held, so applications may write meanwhile, and it may be repeated.
+struct TimeRelease {
+    let target: ImportTarget
+    let includesFields: Bool
+
+    private static let keysOfScript: Int = 250
+    private static let released: String = """
+        local function released(time)
+          if time >= \(HeldTimes.range.lowerBound) and time < \(HeldTimes.range.upperBound) then
+            return string.format('%.0f', time - \(HeldTimes.distance))
+          end
+        end
+
+        """
+    /// With an argument, it returns the keys that have hashes.
+    private static let keysScript: String =
+        released + """
+            local hashes = {}
+            for _, key in ipairs(KEYS) do
+              local time = released(redis.call('PEXPIRETIME', key))
+              if time then redis.call('PEXPIREAT', key, time) end
+              if ARGV[1] and redis.call('TYPE', key).ok == 'hash' then hashes[#hashes + 1] = key end
+            end
+            return hashes
+            """
+    /// Takes a cursor, and returns the next one.
+    private static let fieldsScript: String =
+        released + """
+            if redis.call('TYPE', KEYS[1]).ok ~= 'hash' then return '0' end
+            local page = redis.call('HSCAN', KEYS[1], ARGV[1], 'COUNT', 200, 'NOVALUES')
+            for _, field in ipairs(page[2]) do
+              local time = released(redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, field)[1])
+              if time then redis.call('HPEXPIREAT', KEYS[1], time, 'FIELDS', 1, field) end
+            end
+            return page[1]
+            """
+
+    func run(progress: (_ keyCount: Int) -> Void) throws {
+        var keyCount: Int = 0
+        for (database, _) in try target.sizes() {
+            try target.forEachPageOfKeys(in: database) { keys in
+                var cursors: [(key: Bytes, cursor: Bytes)] = try release(keys, in: database).map { ($0, Bytes(word: 0)) }
+                while !cursors.isEmpty {
+                    let replies: [Reply] = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
+                    cursors = zip(cursors, replies).map { ($0.key, $1.bulk ?? Bytes(word: 0)) }.filter { $0.cursor != Bytes(word: 0) }
+                }
+                keyCount += keys.count
+                progress(keyCount)
+            }
+        }
+    }
+
+    /// Returns the hashes whose fields are left.
+    private func release(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
+        try run(Self.keysScript, in: database) {
+            Dictionary(grouping: keys) { target.cluster.ordinal(owning: database.stored($0)) }.values.flatMap { keys in
+                stride(from: 0, to: keys.count, by: Self.keysOfScript).map { start -> [Bytes] in
+                    let some: ArraySlice<Bytes> = keys[start...].prefix(Self.keysOfScript)
+                    return [Bytes(word: some.count)] + some + (includesFields ? [Bytes(word: "fields")] : [])
+                }
+            }
+        }.flatMap(\.items).compactMap(\.bulk)
+    }
+
+    /// The calls are made anew for each attempt, since the shards may have changed.
+    private func run(_ script: String, in database: Database, calls: () -> [[Bytes]]) throws -> [Reply] {
+        try target.retrying { _ in
+            let replies: [Reply] = try target.attempt(calls().map { [Bytes(word: "EVAL"), Bytes(script.utf8)] + $0 }, in: database)
+            if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(error, isAnswer: true) }
+            return replies
+        }
+    }
+}

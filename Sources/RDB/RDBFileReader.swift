@@ -1,0 +1,133 @@
+import RESP
+package import Rows
+
+/// Bytes that can be read at any offset, such as a file.
+package protocol RDBSource {
+    var byteCount: Int { get }
+    /// Returns exactly `count` bytes, all of which lie within `byteCount`.
+    func bytes(at offset: Int, count: Int) throws -> Bytes
+}
+
+/// Why a file can't be read, as the end of a sentence that begins with its name.
+package struct RDBFileProblem: Error, Hashable {
+    package let text: String
+}
+
+/// What a file says apart from keys and values.
+enum RDBOpcode: UInt8 {
+    /// In Valkey, a migration of slots. In Redis, a module's data about the next key.
+    case ofVendor = 243
+    case slotSizes, function, earlyFunction, moduleData, idleTime, frequency, attribute, databaseSizes
+    case expiryInMilliseconds, expiryInSeconds, database, end
+}
+
+/// Reads an RDB file of Redis or Valkey from its start to its end. A copy of the reader continues by itself, which allows a look ahead.
+package struct RDBFileReader {
+    package struct Key: Hashable, Sendable {
+        package let database: UInt64
+        package let name: Bytes
+        /// In milliseconds since 1970.
+        package let expiresAt: Int64?
+        let type: RDBType
+
+        package var isStream: Bool { type.isStream }
+    }
+
+    package enum Item: Hashable, Sendable {
+        /// `readValue` has to be called next.
+        case key(Key)
+        /// The source of a function library.
+        case library(Bytes)
+    }
+
+    /// No value of Decree is longer than half of this. Longer strings are skipped, and not read into memory.
+    private static let textBytesMax: Int = 128 << 20
+
+    package let version: Int
+    private let isOfValkey: Bool
+    private let source: any RDBSource
+    private var reader: RDBReader
+    private var database: UInt64 = 0
+
+    /// How many bytes have been read.
+    package var offset: Int { reader.offset }
+
+    package static func isStart(_ bytes: Bytes) -> Bool { bytes.starts(with: "REDIS".utf8) || bytes.starts(with: "VALKEY".utf8) }
+
+    package init(_ source: any RDBSource) throws {
+        self.source = source
+        reader = RDBReader(source, textBytesMax: Self.textBytesMax)
+        let header: Bytes = source.byteCount < 9 ? [] : Bytes(try reader.take(9))
+        isOfValkey = header.first == UInt8(ascii: "V")
+        guard Self.isStart(header), let version = Int(String(decoding: header.dropFirst(isOfValkey ? 6 : 5), as: UTF8.self)) else {
+            throw RDBFileProblem(text: "is no RDB file: it begins with neither REDIS nor VALKEY and a version")
+        }
+        self.version = version
+    }
+
+    /// Nil at the end of the file. A version that is newer than the known ones is read as long as it has nothing new.
+    package mutating func next() throws -> Item? {
+        do { return try nextItem() } catch { throw problem(error) }
+    }
+
+    /// Returns why Decree can't have the value. Its pieces are incomplete then.
+    package mutating func readValue(of key: Key, _ take: (RDBPiece) throws -> Void) throws -> String? {
+        do {
+            let foreign: String? = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, take: $0).read(from: &reader) }
+            let skipped: String? = reader.skippedByteCount.take().map { "a string of \($0) bytes" }
+            return foreign ?? skipped
+        } catch { throw problem(error) }
+    }
+
+    /// Call it after `next` has returned nil. It reads the whole file again.
+    package mutating func verifyChecksum() throws {
+        guard version >= 5 else { return }
+        let end: Int = offset
+        let stored: UInt64
+        do { stored = try reader.bits() } catch { throw problem(error) }
+        // Redis writes 0 if checksums are switched off.
+        guard stored != 0 else { return }
+        var checksum: RDBChecksum = RDBChecksum()
+        for start in stride(from: 0, to: end, by: 1 << 20) {
+            checksum.add(try source.bytes(at: start, count: min(1 << 20, end - start))[...])
+        }
+        guard checksum.value == stored else { throw RDBFileProblem(text: "is damaged: its checksum does not match. Take another copy") }
+    }
+
+    private mutating func nextItem() throws -> Item? {
+        var expiresAt: Int64?
+        while true {
+            let byte: UInt8 = try reader.byte()
+            switch RDBOpcode(rawValue: byte) {
+            case .end: return nil
+            case .database: database = try reader.length()
+            case .expiryInSeconds: expiresAt = try reader.number(byteCount: 4) * 1000
+            case .expiryInMilliseconds: expiresAt = try reader.number(byteCount: 8)
+            case .databaseSizes: _ = try (reader.length(), reader.length())
+            case .attribute: _ = try (reader.text(), reader.text())
+            case .frequency: _ = try reader.byte()
+            case .idleTime: _ = try reader.length()
+            case .moduleData: _ = try reader.skipModuleValue()
+            case .slotSizes: _ = try (reader.length(), reader.length(), reader.length())
+            case .function: return .library(try reader.text())
+            case .earlyFunction: throw RDBFileProblem(text: "has functions of a release candidate of Redis 7.0: delete them there")
+            case .ofVendor:
+                let text: String = isOfValkey ? "was saved during a migration of slots: wait for its end" : "has a module's data about keys"
+                throw RDBFileProblem(text: text + ", and save it again")
+            case nil:
+                guard let type = RDBType(rawValue: byte), isOfValkey || type != .valkeyHashWithTimes else {
+                    throw RDBFileProblem(
+                        text: "has the unknown type \(byte) at byte \(offset - 1): it is damaged, or its version \(version) is too new")
+                }
+                let name: Bytes = try reader.text()
+                return .key(Key(database: database, name: name, expiresAt: expiresAt, type: type))
+            }
+        }
+    }
+
+    private func problem(_ error: any Error) -> any Error {
+        guard error is RequestError else { return error }
+        guard reader.hasRunOut else { return RDBFileProblem(text: "is damaged before byte \(offset). Take another copy") }
+        return RDBFileProblem(text: "is cut off or damaged: what begins before byte \(offset) reaches past its end. Take another copy")
+    }
+}

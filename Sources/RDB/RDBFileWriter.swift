@@ -1,0 +1,93 @@
+package import Rows
+
+/// The servers that can load a file. They agree on everything but TTLs of hash fields, and one length in listpacks.
+package enum RDBDialect: String, CaseIterable, Sendable {
+    /// Redis 7.0 and later, and every Valkey.
+    case common
+    /// Redis 7.4 and later.
+    case redis
+    /// Valkey 9 and later.
+    case valkey
+}
+
+/// Writes an RDB file piece by piece. `takeBytes` returns what has been written since its last call.
+package struct RDBFileWriter {
+    private let dialect: RDBDialect
+    private var writer: RDBWriter = RDBWriter()
+    private var checksum: RDBChecksum = RDBChecksum()
+    private var database: UInt8?
+    /// Of the value that is being written.
+    private var type: RDBType = .string
+    private var firstExpiry: Int64?
+    private var entryCount: Int = 0
+    private var firstEntry: StreamID?
+
+    package init(_ dialect: RDBDialect) {
+        self.dialect = dialect
+        writer.hasShortBackwardLengths = dialect == .valkey
+        writer.write(raw: Bytes((dialect == .valkey ? "VALKEY080" : dialect == .redis ? "REDIS0012" : "REDIS0010").utf8))
+    }
+
+    package var byteCount: Int { writer.bytes.count }
+
+    package mutating func takeBytes() -> Bytes {
+        let bytes: Bytes = writer.takeBytes()
+        checksum.add(bytes[...])
+        return bytes
+    }
+
+    package mutating func write(library source: Bytes) {
+        writer.write(RDBOpcode.function.rawValue)
+        writer.write(text: source)
+    }
+
+    /// The pieces have to follow. `count` is that of the elements, and for a stream that of its pieces with entries. `firstExpiry` is the
+    /// earliest one of a hash's fields, which the common dialect can't hold.
+    package mutating func begin(_ key: Key, _ kind: KeyKind, count: UInt64, expiresAt: UInt64?, firstExpiry: Int64?) {
+        let number: UInt8 = Database(of: key).number
+        if exchange(&database, with: number) != number {
+            writer.write(RDBOpcode.database.rawValue)
+            writer.write(length: UInt64(number))
+        }
+        if let expiresAt {
+            writer.write(RDBOpcode.expiryInMilliseconds.rawValue)
+            writer.write(expiresAt)
+        }
+        type = RDBType(kind, hasTimes: firstExpiry != nil)
+        if type == .hashWithTimes, dialect == .valkey { type = .valkeyHashWithTimes }
+        (self.firstExpiry, entryCount, firstEntry) = (firstExpiry, 0, nil)
+        writer.write(type.rawValue)
+        writer.write(text: Database.name(of: key))
+        if type == .hashWithTimes, let firstExpiry { writer.write(firstExpiry) }
+        if kind != .string { writer.write(length: count) }
+    }
+
+    package mutating func write(_ piece: RDBPiece) {
+        switch piece {
+        case .string(let string): writer.write(text: string)
+        case .set(let items), .list(let items): for item in items { writer.write(text: item) }
+        case .sortedSet(let members): for member in members { writer.write(member) }
+        case .hash(let fields) where type == .valkeyHashWithTimes:
+            for field in fields {
+                writer.write(field, after: nil)
+                writer.write(field.expiresAt ?? -1)
+            }
+        case .hash(let fields): for field in fields { writer.write(field, after: firstExpiry) }
+        case .entries(let entries):
+            (entryCount, firstEntry) = (entryCount + entries.count, firstEntry ?? entries.first?.id)
+            writer.write(entries[...])
+        case .streamEnd(let stream): writer.write(endOf: stream, count: entryCount, first: firstEntry)
+        }
+    }
+
+    /// Whether only some servers could load what has been written.
+    package var dependsOnDialect: Bool { writer.hasDisputedLength || firstExpiry != nil }
+
+    /// Returns the last bytes.
+    package mutating func finish() -> Bytes {
+        writer.write(RDBOpcode.end.rawValue)
+        let bytes: Bytes = takeBytes()
+        writer.write(checksum.value)
+        return bytes + writer.takeBytes()
+    }
+}

@@ -1,0 +1,131 @@
+import RESP
+import Rows
+
+/// Reads the value of one key, piece by piece.
+struct RDBValueReader {
+    let type: RDBType
+    let take: (RDBPiece) throws -> Void
+
+    /// Returns what the value is, if it is of no type that Decree has. Such a value is skipped.
+    func read(from reader: inout RDBReader) throws -> String? {
+        switch type {
+        case .string: try take(.string(try reader.text()))
+        case .list: try gather(&reader, RDBPiece.list) { try $1.append($0.text()) }
+        case .ziplistList: try take(.list(try reader.ziplist()))
+        case .ziplistsList: try gather(&reader, RDBPiece.list) { try $1 += $0.ziplist() }
+        case .packedList: try gather(&reader, RDBPiece.list) { try $1 += Self.quicklistNode(&$0) }
+        case .set: try gather(&reader, RDBPiece.set) { try $1.append($0.text()) }
+        case .numberSet: try take(.set(try reader.packed(PackedList.numbers)))
+        case .packedSet: try take(.set(try reader.listpack()))
+        case .sortedSet:
+            try gather(&reader, RDBPiece.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
+        case .oldSortedSet: try gather(&reader, RDBPiece.sortedSet) { try $1.append(Self.member($0.text(), Self.scoreAsText(&$0))) }
+        case .ziplistSortedSet, .packedSortedSet:
+            let items: [Bytes] = type == .packedSortedSet ? try reader.listpack() : try reader.ziplist()
+            try take(.sortedSet(try Self.starts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
+        case .hash: try gather(&reader, RDBPiece.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
+        case .zipmapHash: try takePairs(try reader.packed(PackedList.zipmap))
+        case .ziplistHash: try takePairs(try reader.ziplist())
+        case .packedHash: try takePairs(try reader.listpack())
+        case .hashWithTimes:
+            let firstExpiry: Int64 = try reader.number(byteCount: 8)
+            try gather(&reader, RDBPiece.hash) { try $1.append(Self.field(&$0, after: firstExpiry)) }
+        case .valkeyHashWithTimes:
+            try gather(&reader, RDBPiece.hash) {
+                try $1.append(RDBValue.Field(name: $0.text(), value: $0.text(), expiresAt: max($0.number(byteCount: 8), 0)))
+            }
+        case .packedHashWithTimes:
+            _ = try reader.take(8)
+            let items: [Bytes] = try reader.listpack()
+            let fields: [RDBValue.Field] = try Self.starts(in: items, every: 3).map {
+                RDBValue.Field(name: items[$0], value: items[$0 + 1], expiresAt: Int64(String(decoding: items[$0 + 2], as: UTF8.self)) ?? 0)
+            }
+            try take(.hash(fields))
+        case .oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries: try reader.stream(type, take)
+        case .module: return "a value of the module type \(try reader.skipModuleValue())"
+        case .array:
+            try Self.skipArray(&reader)
+            return "an array of Redis 8.8"
+        }
+        return nil
+    }
+
+    /// Reads a count, and calls `next` that often. Each call takes at least one byte, so that a wrong count fails soon.
+    private func gather<Item>(
+        _ reader: inout RDBReader, _ piece: ([Item]) -> RDBPiece, next: (inout RDBReader, inout [Item]) throws -> Void
+    ) throws {
+        var (items, start): ([Item], Int) = ([], reader.textByteCount)
+        for _ in 0..<(try reader.length()) {
+            try next(&reader, &items)
+            guard items.count >= RDBPiece.countMax || reader.textByteCount - start >= RDBPiece.bytesMax else { continue }
+            try take(piece(items))
+            (items, start) = ([], reader.textByteCount)
+        }
+        if !items.isEmpty { try take(piece(items)) }
+    }
+
+    private func takePairs(_ items: [Bytes]) throws {
+        try take(.hash(try Self.starts(in: items, every: 2).map { RDBValue.Field(name: items[$0], value: items[$0 + 1]) }))
+    }
+
+    /// Form 1 holds a single element, and form 2 a listpack.
+    private static func quicklistNode(_ reader: inout RDBReader) throws -> [Bytes] {
+        let form: UInt64 = try reader.length()
+        try require(1...2 ~= form)
+        return form == 1 ? [try reader.text()] : try reader.listpack()
+    }
+
+    /// The index at which each pair or triple begins.
+    private static func starts(in items: [Bytes], every step: Int) throws -> StrideTo<Int> {
+        try require(items.count.isMultiple(of: step))
+        return stride(from: 0, to: items.count, by: step)
+    }
+
+    private static func member(_ name: Bytes, _ score: Double?) throws -> RDBValue.Member {
+        guard let score, !score.isNaN else { throw badFormat }
+        return RDBValue.Member(name: name, score: Score(score))
+    }
+
+    private static func score(_ text: ArraySlice<UInt8>) -> Double? { Double(String(decoding: text, as: UTF8.self)) }
+
+    private static func scoreAsText(_ reader: inout RDBReader) throws -> Double? {
+        let byteCount: UInt8 = try reader.byte()
+        return byteCount == 254 ? .infinity : byteCount == 255 ? -.infinity : score(try reader.take(byteCount))
+    }
+
+    /// A field begins with its distance from the first expiry time, plus 1. It has 0 there if it has no TTL.
+    private static func field(_ reader: inout RDBReader, after firstExpiry: Int64) throws -> RDBValue.Field {
+        guard firstExpiry >= 0, let distance = Int64(exactly: try reader.length()), distance - 1 <= .max - firstExpiry else {
+            throw badFormat
+        }
+        return try RDBValue.Field(name: reader.text(), value: reader.text(), expiresAt: distance == 0 ? 0 : firstExpiry + (distance - 1))
+    }
+
+    /// A count and an optional index of the next insertion. Each element has an index and a tag, of which 1 and 2 stand for numbers.
+    private static func skipArray(_ reader: inout RDBReader) throws {
+        let count: UInt64 = try reader.length()
+        if try reader.length() != 0 { _ = try reader.length() }
+        for _ in 0..<count {
+            _ = try reader.length()
+            if 1...2 ~= (try reader.length()) { _ = try reader.take(8) } else { _ = try reader.text() }
+        }
+    }
+}
+
+extension RDBReader {
+    /// Returns the name of the module's type. It has nine characters of six bits, before ten bits of its version.
+    mutating func skipModuleValue() throws -> String {
+        let letters: Bytes = Bytes("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
+        let number: UInt64 = try length()
+        while true {
+            switch try length() {
+            case 0: return String(decoding: (0..<9).map { letters[Int(number >> (58 - 6 * $0) & 63)] }, as: UTF8.self)
+            case 1, 2: _ = try length()
+            case 3: _ = try take(4)
+            case 4: _ = try take(8)
+            case 5: _ = try text()
+            default: throw badFormat
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+/// Takes apart a reply that has been written already, in either version of RESP.
+package enum WrittenReplies {
+    /// Nil unless the bytes are one whole array.
+    package static func items(of bytes: [UInt8]) -> [[UInt8]]? {
+        var rest: ArraySlice<UInt8> = bytes[...]
+        guard let (type, count) = takeLine(&rest), type == "*", count >= 0 else { return nil }
+        var items: [[UInt8]] = []
+        for _ in 0..<count {
+            var (start, missing): (Int, Int) = (rest.startIndex, 1)
+            while missing > 0 {
+                guard let (type, count) = takeLine(&rest), count <= rest.count else { return nil }
+                missing -= 1
+                guard count >= 0 else { continue }
+                if "$=!".contains(type) { rest = rest.dropFirst(count + 2) }
+                if "*~>%".contains(type) { missing += type == "%" ? 2 * count : count }
+            }
+            items.append(Array(bytes[start..<rest.startIndex]))
+        }
+        return items
+    }
+
+    /// The count is -1 for a line that has none.
+    private static func takeLine(_ rest: inout ArraySlice<UInt8>) -> (type: Character, count: Int)? {
+        guard let first = rest.first, let end = rest.firstIndex(of: UInt8(ascii: "\n")) else { return nil }
+        defer { rest = rest[(end + 1)...] }
+        let type: Character = Character(Unicode.Scalar(first))
+        return (type, "$=!*~>%".contains(type) ? Int(String(decoding: rest[..<end].dropFirst().dropLast(), as: UTF8.self)) ?? -1 : -1)
+    }
+}

@@ -1,0 +1,157 @@
+import Foundation
+import Processes
+import RESP
+import Synchronization
+import Testing
+
+/// A Redis beside a cluster, and the commands of `decree` between them.
+private struct Move: Sendable {
+    let cluster: Cluster
+    let redis: RedisServer
+
+    init(_ cluster: Cluster) throws {
+        self.cluster = cluster
+        try cluster.startAll()
+        cluster.waitUntilServing(seconds: 60)
+        redis = try RedisServer(in: cluster.directory)
+        try send([["CONFIG", "SET", "repl-diskless-sync-delay", "0", "repl-backlog-size", "64mb"]])
+    }
+
+    var url: String { "redis://\(redis.address)" }
+
+    func send(_ commands: [[String]]) throws {
+        var client = try RESPClient(redis.address, seconds: 30)
+        try client.send(commands)
+        for command in commands { if case .error(let text) = try client.reply() { cluster.fail("\(command.prefix(2)): \(text)") } }
+    }
+
+    func fill() throws {
+        let names = (0..<2500).map { "name\($0)" }
+        try send(
+            [
+                ["SET", "a:text", String(repeating: "long", count: 5000), "EX", "90000"], ["RPUSH", "a:list"] + names,
+                ["SADD", "b:set"] + names,
+                ["HSET", "b:hash"] + names, ["ZADD", "a:scores", "inf", "top", "0.1", "low"], ["SADD", "a:numbers", "1", "-70000"],
+            ] + (1...250).map { ["XADD", "b:stream", "\($0)-1", "field", "\($0)"] } + [
+                ["XGROUP", "CREATE", "b:stream", "g", "0"], ["XREADGROUP", "GROUP", "g", "c", "COUNT", "9", "STREAMS", "b:stream", ">"],
+                ["XDEL", "b:stream", "2-1"], ["FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 7 end)"],
+                ["SELECT", "5"], ["SET", "b:five", "5"],
+            ])
+    }
+
+    func arguments(_ source: String, _ options: [String] = []) -> [String] {
+        [
+            DecreeExecutable.path, "import", "--from", source, "--endpoint", "\(cluster.nodes[0].client)", "--data",
+            cluster.directory + "/import",
+        ]
+            + options
+    }
+
+    func expect(_ source: String, _ options: String..., ends code: Int32 = 0, saying texts: [String] = []) throws {
+        let (ending, output) = try Program.run(arguments(source, options), seconds: 120)
+        cluster.expect(ending == .exited(code) && texts.allSatisfy(output.contains), "\(options) ended with \(ending): \(output)")
+    }
+
+    func ask(_ words: String...) throws -> Reply { try RESPClient.ask(cluster.nodes[1].client, words) }
+}
+
+extension ClusterTests {
+    @Test(.timeLimit(.minutes(4)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anImportWritesEachChangeOnceThoughItAndItsNodeAreKilled() async throws {
+        try await withCluster { cluster in
+            let move = try Move(cluster)
+            defer { move.redis.stop() }
+            try move.fill()
+            let isOver = Atomic(false)
+            let load = Worker("load") {
+                var round = 0
+                while !isOver.load(ordering: .relaxed) {
+                    round += 1
+                    try? move.send([
+                        ["INCR", "a:count"], ["RPUSH", "b:rounds", "\(round)"], ["MSET", "a:last", "\(round)", "b:last", "\(round)"],
+                    ])
+                    Thread.sleep(forTimeInterval: 0.005)
+                }
+            }
+            func waitForProgress() {
+                let count = try? move.ask("GET", "a:count")
+                cluster.expect(Deadline(60).wait { ![count, nil].contains(try? move.ask("GET", "a:count")) }, "the import stands still")
+            }
+            let log = cluster.directory + "/import.log"
+            for _ in 0..<5 {
+                let follower = try ChildProcess(move.arguments(move.url), standardError: log, standardOutput: log)
+                waitForProgress()
+                follower.killAndWait()
+            }
+            let follower = try ChildProcess(move.arguments(move.url), standardError: log, standardOutput: log)
+            defer { follower.killAndWait() }
+            waitForProgress()
+            cluster.kill([cluster.nodes[0]])
+            for _ in 0..<3 { waitForProgress() }
+            try cluster.start(cluster.nodes[0])
+            cluster.waitUntilServing(seconds: 60)
+            isOver.store(true, ordering: .relaxed)
+            load.join()
+            try move.expect(move.url, "--cut-over", saying: ["is complete"])
+            cluster.expect(follower.wait(seconds: 30) == .exited(0), "the follower has not ended well")
+            try move.expect(move.url, "--check", saying: [" 0 differences"])
+            cluster.expect(try move.ask("DBSIZE") == RESPClient.ask(move.redis.address, ["DBSIZE"]), "a marker is left")
+            cluster.expect(
+                try move.ask("PEXPIRETIME", "a:text") == RESPClient.ask(move.redis.address, ["PEXPIRETIME", "a:text"]), "a TTL is held")
+
+            for change in [
+                ["LSET", "a:list", "2000", "x"], ["SET", "a:more", "1"], ["PERSIST", "a:text"], ["XACK", "b:stream", "g", "2-1"],
+            ] {
+                _ = try RESPClient.ask(cluster.nodes[1].client, change)
+            }
+            try move.expect(move.url, "--check", ends: 1, saying: ["a:list", "a:more", "a:text", "b:stream", " 4 differences"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func filesAreImportedOrRefusedWholeAndAnExportHasTheSameKeys() async throws {
+        try await withCluster { cluster in
+            let move = try Move(cluster)
+            defer { move.redis.stop() }
+            try move.fill()
+            try move.send([["SET", "nowhere", "1"], ["SAVE"]])
+            let (dump, damaged) = (cluster.directory + "/dump.rdb", cluster.directory + "/damaged.rdb")
+            try move.expect(dump, ends: 78, saying: ["'nowhere': no shard owns the key", "nothing was written"])
+            var bytes = try Data(contentsOf: URL(fileURLWithPath: dump))
+            bytes[bytes.count - 1] ^= 1
+            try bytes.write(to: URL(fileURLWithPath: damaged))
+            try move.expect(damaged, "--skip-unsupported", ends: 74, saying: ["checksum"])
+            try bytes.prefix(9000).write(to: URL(fileURLWithPath: damaged))
+            try move.expect(damaged, ends: 74, saying: ["is cut off"])
+            cluster.expect(try move.ask("DBSIZE") == .integer(0), "a refused import has written")
+            try move.expect(dump, "--skip-unsupported", saying: ["without 1 keys"])
+            try move.expect(dump, "--skip-unsupported", ends: 78, saying: ["keys already"])
+
+            // The key's first TTL is over when the AOF is read, and its second one is not.
+            let folder = cluster.directory + "/aof"
+            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
+            try move.send([["DEL", "nowhere"], ["SAVE"]])
+            try FileManager.default.copyItem(atPath: dump, toPath: folder + "/the base.rdb")
+            let changes = [
+                ["SELECT", "0"], ["SET", "a:session", "kept", "PXAT", "1000"], ["SET", "a:gone", "1", "PXAT", "1000"],
+                ["PEXPIREAT", "a:session", "4102444800000"], ["MULTI"], ["INCR", "a:count"], ["INCR", "b:count"], ["EXEC"],
+            ]
+            try Data(Array("#TS:1\r\n".utf8) + changes.flatMap(Reply.request)).write(to: URL(fileURLWithPath: folder + "/changes.aof"))
+            try "file changes.aof seq 1 type i\r\nfile \"the base.rdb\" seq 1 type b\r\n"
+                .write(toFile: folder + "/aof.manifest", atomically: true, encoding: .utf8)
+            try move.expect(folder, "--flush")
+            try move.send([["SET", "a:session", "kept", "PXAT", "4102444800000"], ["INCR", "a:count"], ["INCR", "b:count"]])
+            try move.expect(move.url, "--check", saying: [" 0 differences"])
+
+            let (backup, back) = (cluster.directory + "/backup", cluster.directory + "/back")
+            try FileManager.default.createDirectory(atPath: back, withIntermediateDirectories: false)
+            _ = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", backup])
+            let export = try Program.run([DecreeExecutable.path, "export", "--from", backup, "--out", back + "/dump.rdb"])
+            cluster.expect(export.ending == .exited(0), export.output)
+            let again = try RedisServer(in: back)
+            defer { again.stop() }
+            _ = try RESPClient.ask(again.address, ["CONFIG", "SET", "repl-diskless-sync", "no"])
+            try move.expect("redis://\(again.address)", "--check", saying: ["11 keys and 1 function libraries compared: 0 differences"])
+        }
+    }
+}

@@ -1,0 +1,50 @@
+import Gateway
+import RESP
+import Routing
+import Testing
+
+@Suite("Users as Redis and Valkey have them") struct UserChangeTests {
+    @Test func rulesMayNameCommandsThatOnlyOtherServersHave() throws {
+        _ = try Users(text: "user app on sanitize-payload ~* resetchannels alldbs +@all -debug -config|rewrite -@json -ft.search")
+        #expect(throws: UsersProblem.self) { try Users(text: "user app off -debgu") }
+    }
+
+    @Test func aUserStaysInItsDatabases() throws {
+        let client = try TestClient()
+        client.gateway.use(try Users(text: "user default on nopass ~* &* db=1,2 +@all"))
+        for words in [["GET", "a"], ["SELECT", "3"], ["FLUSHALL"]] {
+            try client.send(request(words))
+            #expect(try client.received().hasPrefix("-NOPERM"))
+        }
+        #expect(try client.ask("SELECT", "1") == "+OK\r\n" && client.ask("SET", "a", "1") == "+OK\r\n")
+        #expect(try client.ask("MOVE", "a", "0").hasPrefix("-NOPERM") && client.ask("COPY", "a", "b", "DB", "0").hasPrefix("-NOPERM"))
+        #expect(try client.ask("COPY", "a", "b", "DB", "2") == ":1\r\n")
+    }
+
+    @Test func changesOverrideTheFilesUntilTheyAreLoadedAgain() throws {
+        let (client, files) = (try TestClient(), try Users(text: "user default on nopass ~* &* +@all\nuser old on >p ~a* +get"))
+        var changes = UserChanges()
+        func listed(after request: UsersRequest) throws -> String {
+            _ = try changes.apply(request, files: files)
+            client.gateway.use(changes.applied(to: files))
+            return try client.ask("ACL", "LIST")
+        }
+        #expect(try listed(after: .set(name: "old", rules: ["+set", "(~b*", "+get)"])).contains("~a* resetchannels -@all +get +set (~b* "))
+        #expect(try !listed(after: .delete(names: ["old"])).contains("user old"))
+        #expect(try listed(after: .reload).contains("-@all +get\r\n"))
+        let refused: [UsersRequest] = [
+            .delete(names: ["default"]), .set(name: "a on", rules: []), .set(name: "a", rules: ["~x ~*"]),
+            .set(name: "a", rules: ["~x\nuser"]),
+            .set(name: "a", rules: ["on", "+nothing"]),
+        ]
+        for request in refused { #expect(throws: RequestError.self) { try changes.apply(request, files: files) } }
+        #expect(changes.version == 3)
+    }
+
+    @Test func aPasswordLeavesTheGatewayOnlyAsItsHash() throws {
+        let client = try TestClient()
+        #expect(try client.ask("ACL", "SETUSER", "a", ">") == "+OK\r\n")
+        let hash = "#e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+        #expect(client.service.administered == [.node(.users(.set(name: "a", rules: [hash])))])
+    }
+}
