@@ -217,12 +217,18 @@ static void writeFields(lua_State *lua, ScriptMachine *machine, int depth, int h
 }
 
 size_t formatDouble(char text[32], double number) {
-    int count = 0;
-    for (int precision = 15; precision <= 17; precision++) {
-        count = snprintf(text, 32, "%.*g", precision, number);
-        if (strtod(text, NULL) == number) break;
+    if (!isfinite(number) || number == 0) return (size_t)snprintf(text, 32, "%g", number);
+    int digitCount = 15;
+    for (; snprintf(text, 32, "%.*e", digitCount - 1, number), digitCount < 17 && strtod(text, NULL) != number; digitCount++) {}
+    char *mark = strchr(text, 'e'), *end = mark;
+    for (; end[-1] == '0'; end--) digitCount--;
+    if (end[-1] == '.') end--;
+    // Redis writes an exponent only where the number would have many zeros or decimals otherwise.
+    int exponent = atoi(mark + 1), decimals = digitCount - 1 - exponent;
+    if (decimals <= 0 ? decimals > -8 : decimals < 7 || abs(exponent) < 4) {
+        return (size_t)snprintf(text, 32, "%.*f", decimals > 0 ? decimals : 0, number);
     }
-    return (size_t)count;
+    return (size_t)(end - text) + (size_t)snprintf(end, 8, "e%+d", exponent);
 }
 
 static void writeDouble(ScriptMachine *machine, double number) {

@@ -15,10 +15,13 @@ struct Export: ParsableCommand {
     @Option(
         name: .customLong("for"),
         help: ArgumentHelp(
-            "The server that loads it. TTLs of hash fields need redis (7.4 or later) or valkey (9 or later).", valueName: "server"))
+            "The server that loads it. Only some keys need that, and the command says so.", valueName: "server"))
     var dialect: RDBDialect = .common
 
-    func run() throws { try BackupExport(backup: from, out: out, dialect: dialect).run() }
+    @Flag(help: "Leave the function libraries out.")
+    var withoutFunctions: Bool = false
+
+    func run() throws { try BackupExport(backup: from, out: out, dialect: dialect, includesLibraries: !withoutFunctions).run() }
 }
 
 extension RDBDialect: ExpressibleByArgument {}

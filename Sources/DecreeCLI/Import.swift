@@ -32,7 +32,7 @@ struct Import: ParsableCommand {
     @Flag(help: "First delete all keys and functions of the cluster, and begin anew.")
     var flush: Bool = false
 
-    @Flag(help: "Keep the keys that the cluster has, unless the source has the same.")
+    @Flag(help: "Keep the keys that the cluster has. One of the same name is replaced if the source's snapshot has it.")
     var merge: Bool = false
 
     @Flag(help: "Name the keys and commands that the cluster can't take, and go on without them.")

@@ -54,7 +54,7 @@ struct Serve: AsyncParsableCommand {
         let (node, data): (String, String) = (node ?? SingleNode.name, data ?? SingleNode.directory)
         if config == nil, join == nil {
             let address: String = try SingleNode.prepare(data + "/cluster.yaml", node: node, port: port)
-            printNow("\(node) serves on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: data).path)")
+            printNow("\(node) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: data).path)")
         }
         let config = config ?? data + "/cluster.yaml"
         if let join {

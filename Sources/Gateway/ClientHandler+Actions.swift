@@ -192,7 +192,7 @@ extension ClientHandler {
         guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }
         client.unwatch()
         if client.tracking != nil { track(interpreter.queue.readKeys(of: queued), sequence, client) }
-        if queued.hasScripts {
+        if queued.hasScripts, !queued.listsKeys || gateway.service.shardCount == 1 {
             let version = UInt8(client.version.rawValue)
             let own: [CopiedArguments?] = queued.requests.map { TransactionQueue.needsConnection($0) ? $0 : nil }
             if own.contains(where: { $0 != nil }) { (connectionRequests, isGathering) = ((sequence, own), true) }
@@ -204,7 +204,7 @@ extension ClientHandler {
         }
         let commands = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         // A split may have come since the commands were queued.
-        if gateway.service.shardCount > 1, commands.contains(where: \.concernsAllKeys) {
+        if gateway.service.shardCount > 1, queued.listsKeys || commands.contains(where: \.concernsAllKeys) {
             return completed(sequence, .error(RequestError.allKeysInTransaction.text))
         }
         // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.

@@ -179,6 +179,7 @@ package final class Gateway: LoopMember {
     }
 
     func pauses(_ action: Action) -> Bool {
+        if options.awaitsUsers, action.concernsKeys { return true }
         guard let pause = options.pause else { return false }
         return pause.onlyWrites ? action.mayWrite : action.concernsKeys
     }

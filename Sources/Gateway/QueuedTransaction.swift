@@ -30,6 +30,8 @@ struct QueuedTransaction {
     private(set) var byteCount = 0
     /// The approximate size of the commands that the requests stand for.
     var commandByteCount: Int = 0
+    var hasWrites: Bool = false
+    var listsKeys: Bool = false
     /// The keys of all commands lie in this key's shard.
     private(set) var key: [UInt8]?
     /// A command was refused, so `EXEC` carries nothing out.

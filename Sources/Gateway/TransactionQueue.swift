@@ -32,8 +32,8 @@ struct TransactionQueue {
                 client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
             } else {
                 let parsed = try parse(command, arguments)
-                if case .keyspace(let read, _, _)? = parsed, read != .count, gateway.service.shardCount == 1 {
-                    // Only a procedure lists the keys that the transaction itself has written.
+                if case .keyspace(let read, _, _)? = parsed, needsProcedure(read), gateway.service.shardCount == 1 {
+                    client.transaction?.listsKeys = true
                     client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
                 } else if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
                     try checkTogether(keys)
@@ -42,6 +42,7 @@ struct TransactionQueue {
                     try checkTogether(command.keys.all)
                     client.transaction?.append(CopiedArguments(arguments), keys: command.keys.all)
                     client.transaction?.commandByteCount += command.byteCount
+                    if case .mutation = command { client.transaction?.hasWrites = true }
                 } else {
                     client.transaction?.append(CopiedArguments(arguments), keys: [])
                 }
@@ -59,6 +60,11 @@ struct TransactionQueue {
             client.transaction?.isAborted = true
             return .error(error.text)
         }
+    }
+
+    /// Only a procedure lists the keys that the transaction itself has written, or all keys at once.
+    private func needsProcedure(_ read: KeyspaceRead) -> Bool {
+        if case .keys = read { true } else { read != .count && client.transaction?.hasWrites == true }
     }
 
     /// `EXEC` answers for a script that is not known, and carries out the rest.
@@ -116,6 +122,10 @@ struct TransactionQueue {
         if let (command, form) = parsed?.command { return .command(command, form) }
         switch parsed {
         case .reply(let reply)?: return .reply(reply)
+        case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form)?:
+            return .command(.query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database)), form)
+        case .keyspace(.randomKey, let database, let form)?:
+            return .command(.query(.randomKey(seed: gateway.wallClockMicroseconds(), in: database)), form)
         case .keyspace(.count, .first, let form)?: return .command(.query(.count), form)
         case .keyspace(.count, let database, _)?:
             return .command(.query(.databaseSizes), .integers { $0.count == Database.count ? .number($0[Int(database.number)]) : nil })

@@ -35,6 +35,7 @@ package final class RunningNode: Sendable {
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
         let (cluster, node) = (configuration.cluster, configuration.node)
         let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
+        let isNew: Bool = NodeUsers.isNew(directory, hasMap: configuration.copy != nil)
         let userChanges: UserChanges = try NodeUsers.copy(in: directory)
         let users: Users = userChanges.applied(to: filedUsers)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
@@ -58,7 +59,8 @@ package final class RunningNode: Sendable {
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
             encryption: access.encryption, fileText: configuration.text, requests: requests, manager: manager, log: log)
         do {
-            runtime = try await .start(parts, clientsMax: clientsMax, users: users)
+            runtime = try await .start(parts, clientsMax: clientsMax, users: users, awaitsUsers: isNew)
+
         } catch {
             storage.close()
             throw .unavailable("\(error)")
@@ -68,7 +70,7 @@ package final class RunningNode: Sendable {
         settings = cluster.settings
         self.storage = storage
         self.log = log
-        let nodeUsers: NodeUsers = NodeUsers(files: filedUsers, changes: userChanges, directory: directory, runtime, log: log)
+        let nodeUsers: NodeUsers = NodeUsers(files: filedUsers, changes: userChanges, isNew: isNew, directory: directory, runtime, log: log)
         watching = Self.watch(access, nodeUsers, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, restart: restart)

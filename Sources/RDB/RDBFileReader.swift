@@ -48,6 +48,8 @@ package struct RDBFileReader {
     private let source: any RDBSource
     private var reader: RDBReader
     private var database: UInt64 = 0
+    /// The database that is selected where a replication stream continues. A replica passes its primary's stream on, and adds no `SELECT`.
+    package private(set) var streamDatabase: Int64 = 0
 
     /// How many bytes have been read.
     package var offset: Int { reader.offset }
@@ -104,7 +106,9 @@ package struct RDBFileReader {
             case .expiryInSeconds: expiresAt = try reader.number(byteCount: 4) * 1000
             case .expiryInMilliseconds: expiresAt = try reader.number(byteCount: 8)
             case .databaseSizes: _ = try (reader.length(), reader.length())
-            case .attribute: _ = try (reader.text(), reader.text())
+            case .attribute:
+                let (name, value): (Bytes, Bytes) = try (reader.text(), reader.text())
+                if name.elementsEqual("repl-stream-db".utf8) { streamDatabase = max(Int64(String(decoding: value, as: UTF8.self)) ?? 0, 0) }
             case .frequency: _ = try reader.byte()
             case .idleTime: _ = try reader.length()
             case .moduleData: _ = try reader.skipModuleValue()

@@ -4,9 +4,12 @@ package import Rows
 package enum RDBDialect: String, CaseIterable, Sendable {
     /// Redis 7.0 and later, and every Valkey.
     case common
-    /// Redis 7.4 and later.
+    /// Redis 7.0 and 7.2, and Valkey up to 8.
+    case redis70 = "redis7.0"
+    case redis74 = "redis7.4"
+    /// Redis 8.8.
     case redis
-    /// Valkey 9 and later.
+    /// Valkey 9.1.
     case valkey
 }
 
@@ -24,8 +27,9 @@ package struct RDBFileWriter {
 
     package init(_ dialect: RDBDialect) {
         self.dialect = dialect
-        writer.hasShortBackwardLengths = dialect == .valkey
-        writer.write(raw: Bytes((dialect == .valkey ? "VALKEY080" : dialect == .redis ? "REDIS0012" : "REDIS0010").utf8))
+        writer.hasShortBackwardLengths = dialect == .valkey || dialect == .redis
+        writer.write(
+            raw: Bytes((dialect == .valkey ? "VALKEY080" : dialect == .redis || dialect == .redis74 ? "REDIS0012" : "REDIS0010").utf8))
     }
 
     package var byteCount: Int { writer.bytes.count }
@@ -55,12 +59,15 @@ package struct RDBFileWriter {
         }
         type = RDBType(kind, hasTimes: firstExpiry != nil)
         if type == .hashWithTimes, dialect == .valkey { type = .valkeyHashWithTimes }
-        (self.firstExpiry, entryCount, firstEntry) = (firstExpiry, 0, nil)
+        (self.firstExpiry, entryCount, firstEntry) = (firstExpiry.map(limited), 0, nil)
         writer.write(type.rawValue)
         writer.write(text: Database.name(of: key))
-        if type == .hashWithTimes, let firstExpiry { writer.write(firstExpiry) }
+        if type == .hashWithTimes, let firstExpiry { writer.write(limited(firstExpiry)) }
         if kind != .string { writer.write(length: count) }
     }
+
+    /// Redis refuses a file with a later time for a field.
+    private func limited(_ time: Int64) -> Int64 { min(time, 1 << 46 - 1) }
 
     package mutating func write(_ piece: RDBPiece) {
         switch piece {
@@ -72,7 +79,11 @@ package struct RDBFileWriter {
                 writer.write(field, after: nil)
                 writer.write(field.expiresAt ?? -1)
             }
-        case .hash(let fields): for field in fields { writer.write(field, after: firstExpiry) }
+        case .hash(let fields):
+            for field in fields {
+                writer.write(
+                    RDBValue.Field(name: field.name, value: field.value, expiresAt: field.expiresAt.map(limited)), after: firstExpiry)
+            }
         case .entries(let entries):
             (entryCount, firstEntry) = (entryCount + entries.count, firstEntry ?? entries.first?.id)
             writer.write(entries[...])
@@ -80,8 +91,10 @@ package struct RDBFileWriter {
         }
     }
 
-    /// Whether only some servers could load what has been written.
-    package var dependsOnDialect: Bool { writer.hasDisputedLength || firstExpiry != nil }
+    /// False once a value has been written that the dialect's servers would not all load.
+    package var fitsDialect: Bool {
+        dialect == .common ? !writer.hasDisputedLength && firstExpiry == nil : dialect != .redis70 || firstExpiry == nil
+    }
 
     /// Returns the last bytes.
     package mutating func finish() -> Bytes {

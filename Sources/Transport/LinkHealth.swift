@@ -29,6 +29,11 @@ package struct LinkHealth: Hashable, Sendable {
         now - (lastSigns[way.rawValue] ?? since) <= limit
     }
 
+    /// Whether the peer has sent anything lately. On a busy link the answers on a stream wait behind its data, so these get much more time.
+    package func isHeard(at now: NIODeadline, within limit: TimeAmount) -> Bool {
+        [Way.streamIn, .datagramsIn].contains { passes($0, at: now, within: limit) } && hasStreams(at: now, within: limit * 5)
+    }
+
     /// Whether there are streams in both directions. Clients' commands and their answers need both. Only what has been observed counts,
     /// since leadership may move because of it.
     package func hasStreams(at now: NIODeadline, within limit: TimeAmount) -> Bool {

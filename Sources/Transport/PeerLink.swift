@@ -163,9 +163,9 @@ final class PeerLink {
     /// The peer has dialled this node.
     func peerHasDialled() { connection?.peerHasDialled() }
 
-    func hasStreams(at now: NIODeadline, within limit: TimeAmount? = nil) -> Bool {
-        health.hasStreams(at: now, within: limit ?? limits.reachableFor)
-    }
+    func hasStreams(at now: NIODeadline) -> Bool { health.hasStreams(at: now, within: limits.reachableFor) }
+
+    func isHeard(at now: NIODeadline, within limit: TimeAmount) -> Bool { health.isHeard(at: now, within: limit) }
 
     func received(_ message: LinkMessage) {
         switch message {

@@ -122,9 +122,9 @@ package final class PeerTransport: NetworkPort {
     /// In the cluster file's order.
     package func status() -> [PeerStatus] { links.compactMap { $0?.status } }
 
-    /// Those with which commands and answers have got through within this time.
+    /// Those that have sent something within this time, and with which commands and answers get through.
     package func peers(heardWithin limit: TimeAmount) -> Set<NodeID> {
-        Set(links.compactMap { $0.flatMap { $0.hasStreams(at: .now(), within: limit) ? $0.peer : nil } })
+        Set(links.compactMap { $0.flatMap { $0.isHeard(at: .now(), within: limit) ? $0.peer : nil } })
     }
 
     // MARK: Sending

@@ -13,6 +13,7 @@ private struct Move: Sendable {
         self.cluster = cluster
         try cluster.startAll()
         cluster.waitUntilServing(seconds: 60)
+        cluster.expect(try RESPClient.ask(cluster.nodes[0].client, ["FLUSHALL"]) == .ok, "the cluster is not empty")
         redis = try RedisServer(in: cluster.directory)
         try send([["CONFIG", "SET", "repl-diskless-sync-delay", "0", "repl-backlog-size", "64mb"]])
     }
@@ -92,6 +93,7 @@ extension ClusterTests {
             cluster.waitUntilServing(seconds: 60)
             isOver.store(true, ordering: .relaxed)
             load.join()
+            try move.send([["XREADGROUP", "GROUP", "g", "d", "COUNT", "2", "STREAMS", "b:stream", ">"]])
             try move.expect(move.url, "--cut-over", saying: ["is complete"])
             cluster.expect(follower.wait(seconds: 30) == .exited(0), "the follower has not ended well")
             try move.expect(move.url, "--check", saying: [" 0 differences"])
@@ -105,6 +107,42 @@ extension ClusterTests {
                 _ = try RESPClient.ask(cluster.nodes[1].client, change)
             }
             try move.expect(move.url, "--check", ends: 1, saying: ["a:list", "a:more", "a:text", "b:stream", " 4 differences"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anImportFromAReplicaKeepsItsDatabaseAndNoticesWhatGoesWrong() async throws {
+        try await withCluster(try Cluster(settings: "limits: { value-bytes: 100 }")) { cluster in
+            let move = try Move(cluster)
+            defer { move.redis.stop() }
+            try FileManager.default.createDirectory(atPath: cluster.directory + "/replica", withIntermediateDirectories: false)
+            let replica = try RedisServer(in: cluster.directory + "/replica")
+            defer { replica.stop() }
+            _ = try RESPClient.ask(replica.address, ["CONFIG", "SET", "repl-diskless-sync-delay", "0"])
+            _ = try RESPClient.ask(replica.address, ["REPLICAOF", move.redis.address.host, "\(move.redis.address.port)"])
+            cluster.expect(
+                Deadline(30).wait { (try? RESPClient.ask(replica.address, ["ROLE"]))?.items.dropFirst(3).first?.text == "connected" },
+                "no replica")
+            let (source, log, long) = ("redis://\(replica.address)", cluster.directory + "/import.log", String(repeating: "x", count: 60))
+            func write(_ words: String...) throws { try move.send([["SELECT", "3"], words, ["WAIT", "1", "0"]]) }
+            func follow() throws -> ChildProcess {
+                unlink(log)
+                let follower = try ChildProcess(move.arguments(source, ["--skip-unsupported"]), standardError: log, standardOutput: log)
+                cluster.expect(
+                    Deadline(60).wait { (try? String(contentsOfFile: log, encoding: .utf8))?.contains("follows") == true }, "no copy")
+                return follower
+            }
+            try write("SET", "a:log", long)
+            try follow().killAndWait()
+            try move.expect(source, "--check", ends: 1, saying: [" 0 differences", "has not been cut over"])
+            try write("APPEND", "a:log", long)
+            for _ in 0..<2 { try move.expect(source, "--cut-over", ends: 78, saying: ["APPEND 'a:log' in database 3"]) }
+            let follower = try follow()
+            defer { follower.killAndWait() }
+            _ = try move.ask("FLUSHALL")
+            try write("SET", "a:more", "1")
+            cluster.expect(follower.wait(seconds: 60) == .exited(78), "the import goes on after its keys were deleted")
+            try move.expect(source, "--cut-over", ends: 78, saying: ["no longer has"])
         }
     }
 
@@ -136,11 +174,16 @@ extension ClusterTests {
                 ["SELECT", "0"], ["SET", "a:session", "kept", "PXAT", "1000"], ["SET", "a:gone", "1", "PXAT", "1000"],
                 ["PEXPIREAT", "a:session", "4102444800000"], ["MULTI"], ["INCR", "a:count"], ["INCR", "b:count"], ["EXEC"],
             ]
-            try Data(Array("#TS:1\r\n".utf8) + changes.flatMap(Reply.request)).write(to: URL(fileURLWithPath: folder + "/changes.aof"))
+            // Each command depends on one in another database.
+            let moves = (0..<40).flatMap {
+                [["SET", "a:\($0)", "5"], ["MOVE", "a:\($0)", "1"], ["SELECT", "1"], ["INCR", "a:\($0)"], ["SELECT", "0"]]
+            }
+            try Data(Array("#TS:1\r\n".utf8) + (changes + moves).flatMap(Reply.request)).write(
+                to: URL(fileURLWithPath: folder + "/changes.aof"))
             try "file changes.aof seq 1 type i\r\nfile \"the base.rdb\" seq 1 type b\r\n"
                 .write(toFile: folder + "/aof.manifest", atomically: true, encoding: .utf8)
             try move.expect(folder, "--flush")
-            try move.send([["SET", "a:session", "kept", "PXAT", "4102444800000"], ["INCR", "a:count"], ["INCR", "b:count"]])
+            try move.send([["SET", "a:session", "kept", "PXAT", "4102444800000"], ["INCR", "a:count"], ["INCR", "b:count"]] + moves)
             try move.expect(move.url, "--check", saying: [" 0 differences"])
 
             let (backup, back) = (cluster.directory + "/backup", cluster.directory + "/back")
@@ -151,7 +194,7 @@ extension ClusterTests {
             let again = try RedisServer(in: back)
             defer { again.stop() }
             _ = try RESPClient.ask(again.address, ["CONFIG", "SET", "repl-diskless-sync", "no"])
-            try move.expect("redis://\(again.address)", "--check", saying: ["11 keys and 1 function libraries compared: 0 differences"])
+            try move.expect("redis://\(again.address)", "--check", saying: ["50 keys and 1 function libraries compared: 0 differences"])
         }
     }
 }

@@ -59,7 +59,8 @@ private indirect enum Value: Hashable {
 
 /// Valkey's and newer Redis's commands, and our own.
 private let beyondRedis: Set = [
-    "decree", "delifeq", "hgetdel", "hexpire", "hpexpire", "hexpireat", "hpexpireat", "httl", "hpttl", "hexpiretime", "hpexpiretime",
+    "sentinel", "waitaof", "decree", "delifeq", "hgetdel", "hexpire", "hpexpire", "hexpireat", "hpexpireat", "httl", "hpttl", "hexpiretime",
+    "hpexpiretime",
     "hpersist",
     "hgetex", "hsetex", "msetex",
 ]
@@ -75,7 +76,9 @@ private let described = """
     acl|getuser 3 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
     acl|help 2 0 0 0 | loading stale | @slow | | | 6.0.0 server
     acl|list 2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
+    acl|load 2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
     acl|log -2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
+    acl|save 2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
     acl|setuser -3 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
     acl|users 2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
     acl|whoami 2 0 0 0 | loading noscript stale | @slow | | | 6.0.0 server
@@ -120,6 +123,7 @@ private let described = """
     command|count 2 0 0 0 | loading stale | @connection @slow | | | 2.8.13 server
     command|docs -2 0 0 0 | loading stale | @connection @slow | nondeterministic_output_order | | 7.0.0 server
     command|getkeys -3 0 0 0 | loading stale | @connection @slow | | | 2.8.13 server
+    command|getkeysandflags -3 0 0 0 | loading stale | @connection @slow | | | 7.0.0 server
     command|help 2 0 0 0 | loading stale | @connection @slow | | | 5.0.0 server
     command|info -2 0 0 0 | loading stale | @connection @slow | nondeterministic_output_order | | 2.8.13 server
     command|list -2 0 0 0 | loading stale | @connection @slow | nondeterministic_output_order | | 7.0.0 server
@@ -198,6 +202,14 @@ private let described = """
     info -1 0 0 0 | loading stale | @dangerous @slow | nondeterministic_output request_policy:all_shards response_policy:special | | 1.0.0 server
     keys 2 0 0 0 | readonly | @dangerous @keyspace @read @slow | nondeterministic_output_order request_policy:all_shards | | 1.0.0 generic
     lastsave 1 0 0 0 | fast loading stale | @admin @dangerous @fast | nondeterministic_output | | 1.0.0 server
+    latency -2 0 0 0 | | @slow | | | 2.8.13 server
+    latency|help 2 0 0 0 | loading stale | @slow | | | 2.8.13 server
+    latency|doctor 2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | nondeterministic_output request_policy:all_nodes response_policy:special | | 2.8.13 server
+    latency|graph 3 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | nondeterministic_output request_policy:all_nodes response_policy:special | | 2.8.13 server
+    latency|histogram -2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | nondeterministic_output request_policy:all_nodes response_policy:special | | 7.0.0 server
+    latency|history 3 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | nondeterministic_output request_policy:all_nodes response_policy:special | | 2.8.13 server
+    latency|latest 2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | nondeterministic_output request_policy:all_nodes response_policy:special | | 2.8.13 server
+    latency|reset -2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | request_policy:all_nodes response_policy:all_succeeded | | 2.8.13 server
     lcs -3 1 2 1 | readonly | @read @slow @string | | RO access 1 1 | 7.0.0 string
     lindex 3 1 1 1 | readonly | @list @read @slow | | RO access 0 1 | 1.0.0 list
     linsert 5 1 1 1 | denyoom write | @list @slow @write | | RW insert 0 1 | 2.2.0 list
@@ -214,6 +226,10 @@ private let described = """
     ltrim 4 1 1 1 | write | @list @slow @write | | RW delete 0 1 | 1.0.0 list
     memory -2 0 0 0 | | @slow | | | 4.0.0 server
     memory|help 2 0 0 0 | loading stale | @slow | | | 4.0.0 server
+    memory|doctor 2 0 0 0 | | @slow | nondeterministic_output request_policy:all_shards response_policy:special | | 4.0.0 server
+    memory|malloc-stats 2 0 0 0 | | @slow | nondeterministic_output request_policy:all_shards response_policy:special | | 4.0.0 server
+    memory|purge 2 0 0 0 | | @slow | request_policy:all_shards response_policy:all_succeeded | | 4.0.0 server
+    memory|stats 2 0 0 0 | | @slow | nondeterministic_output request_policy:all_shards response_policy:special | | 4.0.0 server
     memory|usage -3 2 2 1 | readonly | @read @slow | | RO 0 1 | 4.0.0 server
     mget -2 1 -1 1 | fast readonly | @fast @read @string | request_policy:multi_shard | RO access -1 1 | 1.0.0 string
     module -2 0 0 0 | | @slow | | | 4.0.0 server
@@ -456,7 +472,7 @@ private let described = """
         let client = try TestClient()
         #expect(
             try rows(client, "COMMAND", "LIST", "FILTERBY", "PATTERN", "c*GET*").map(\.text) == [
-                "client|getname", "client|getredir", "command|getkeys", "config|get",
+                "client|getname", "client|getredir", "command|getkeys", "command|getkeysandflags", "config|get",
             ])
         #expect(try rows(client, "COMMAND", "LIST", "filterby", "aclcat", "Admin").map(\.text).contains("client|list"))
         #expect(try rows(client, "COMMAND", "LIST", "FILTERBY", "MODULE", "json").isEmpty)

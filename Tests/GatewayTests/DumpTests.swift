@@ -165,7 +165,22 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
             #expect(try restore(client, "a", "0", changed) == "-ERR DUMP payload version or checksum are wrong\r\n")
         }
         #expect(try restore(client, "a", "0", []) == "-ERR DUMP payload version or checksum are wrong\r\n")
-        #expect(client.service.requests.isEmpty)
+        #expect(client.service.requests.allSatisfy { if case .command(.query) = $0 { true } else { false } })
+    }
+
+    /// Of Redis 8.8: a stream with a released entry and a producer. Of Valkey 9.1: a hash with a TTL.
+    @Test func todaysPayloadsAreTaken() throws {
+        let client = try TestClient()
+        let stream =
+            "1b0110000000000000000100000000000000001d1d0000000a0001010001010181610200010201000100018162020401ff0101000100000001"
+            + "01" + "016701000101" + "00000000000000010000000000000000" + "0000000000000000" + "01" + "00" + "01"
+            + "00000000000000010000000000000000" + "4064406401017001016901000100"
+        #expect(try restore(client, "s", "0", bytes(hexadecimal: stream + "0e000000000000000000")) == "+OK\r\n")
+        #expect(try client.ask("XAUTOCLAIM", "s", "g", "c", "0", "0", "JUSTID").contains("*1\r\n$3\r\n1-0\r\n"))
+        let hash = bytes(hexadecimal: "16020161c00100d8c32cbb0300000162c002ffffffffffffffff50005f5f2bc0a7e3b8d3")
+        #expect(try restore(client, "h", "0", hash) == "+OK\r\n")
+        #expect(try client.ask("HPEXPIRETIME", "h", "FIELDS", "2", "a", "b") == "*2\r\n:4102444800000\r\n:-1\r\n")
+        #expect(try restore(client, "h", "0", [1]).hasPrefix("-BUSYKEY"))
     }
 
     /// Redis writes a checksum of 0 where checksums are off, so that anything may stand before it.
@@ -185,11 +200,12 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         // A few bytes that stand for 2 GiB.
         let bomb = bytes(hexadecimal: "00c3028080000000" + "0161" + "0a000000000000000000")
         #expect(try restore(client, "a", "0", bomb).hasPrefix("-ERR the payload becomes longer than a write may be"))
-        let module = bytes(hexadecimal: "0701" + "0a000000000000000000")
+        let module = bytes(hexadecimal: "070100" + "0a000000000000000000")
         #expect(
-            try restore(client, "a", "0", module) == "-ERR the payload has a kind of value that can't be restored here: Redis's type 7\r\n")
+            try restore(client, "a", "0", module)
+                == "-ERR the payload has a kind of value that can't be restored here: a value of the module type AAAAAAAAA\r\n")
         #expect(try restore(client, "a", "-1", bytes(hexadecimal: dumped[0].payload)) == "-ERR Invalid TTL value, must be >= 0\r\n")
         #expect(try restore(client, "a", "0", bytes(hexadecimal: dumped[0].payload), "NOW") == "-ERR syntax error\r\n")
-        #expect(client.service.requests.isEmpty)
+        #expect(client.service.requests.allSatisfy { if case .command(.query) = $0 { true } else { false } })
     }
 }

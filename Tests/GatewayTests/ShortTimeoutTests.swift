@@ -24,6 +24,11 @@ import Testing
         }
         client.service.answersAtOnce = false
         try client.send(command + "\r\n")
+        // A consumer shows itself first. The entry comes after that.
+        if command.hasPrefix("XREADGROUP") {
+            client.service.replies = [.outcome(.items([]))]
+            client.service.answer()
+        }
         client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(30))
         #expect(try client.received() == "")
         // The last ID of a stream comes first.

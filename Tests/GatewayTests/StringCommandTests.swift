@@ -47,7 +47,7 @@ private let exchanges: [Exchange] = [
     Exchange("BITCOUNT b 1 1", ":6\r\n"),
     Exchange("BITCOUNT b 5 30 BIT", ":17\r\n"),
     Exchange("BITCOUNT b 0 -1 byte", ":26\r\n"),
-    Exchange("BITCOUNT b 0", "-ERR syntax error\r\n"),
+    Exchange("BITCOUNT b 0", ":26\r\n"),
     Exchange("BITCOUNT b 0 1 WORD", "-ERR syntax error\r\n"),
     Exchange("BITCOUNT b 0 1 BIT 1", "-ERR syntax error\r\n"),
     Exchange("BITCOUNT nothing", ":0\r\n"),

@@ -1,4 +1,6 @@
 import Gateway
+import NIOCore
+import NIOEmbedded
 import RESP
 import Routing
 import Testing
@@ -39,6 +41,16 @@ import Testing
         ]
         for request in refused { #expect(throws: RequestError.self) { try changes.apply(request, files: files) } }
         #expect(changes.version == 3)
+    }
+
+    @Test func aNewNodeServesNoKeyBeforeItKnowsItsUsers() throws {
+        let client = try TestClient()
+        client.gateway.awaitUsers()
+        #expect(try client.ask("PING") == "+PONG\r\n" && client.ask("GET", "a") == "")
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(6))
+        #expect(try client.received().hasPrefix("-UNAVAILABLE") && client.ask("SET", "a", "1") == "")
+        client.gateway.use(try Users(text: "user default on >secret ~* +@all"))
+        #expect(try client.received().hasPrefix("-NOAUTH") && client.service.requests.isEmpty)
     }
 
     @Test func aPasswordLeavesTheGatewayOnlyAsItsHash() throws {

@@ -190,7 +190,10 @@ extension ReadableRows {
 
     /// How many entries the group has not read yet. Nil if that is unknown.
     func lag(of group: StreamGroup, in stream: Collection) throws -> UInt64? {
-        try (addedCount(upTo: group.last, in: stream) ?? group.readCount).map(stream.streamState.addedCount.reduced(by:))
+        let state: StreamState = stream.streamState
+        // A deleted entry that the group has not read would count as one that is left.
+        let isCountExact: Bool = stream.count == 0 || state.removed == .zero || state.removed < group.last
+        return try ((isCountExact ? group.readCount : nil) ?? addedCount(upTo: group.last, in: stream)).map(state.addedCount.reduced(by:))
     }
 
     /// How many entries were ever added up to this ID. Nil if that is unknown, because later ones may have been removed.

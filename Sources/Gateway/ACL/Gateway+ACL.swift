@@ -1,8 +1,10 @@
 import Commands
 import Loops
 import NIOCore
+import Paxos
 import RESP
 import Scripting
+import Sharding
 import Synchronization
 
 extension Gateway {
@@ -13,6 +15,24 @@ extension Gateway {
             { [weak self] in self?.refused($0.logged.reason, $0.logged.object, nil, user: $1, in: .script) }, eventLoop: eventLoop)
         scripts.engine?.use(users, of: shared) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
         onEveryLoop { $0.follow(users) }
+        guard shared.options.withLock({ exchange(&$0.awaitsUsers, with: false) }) else { return }
+        sharedStateChanged()
+    }
+
+    package var awaitsUsers: Bool { options.awaitsUsers }
+
+    /// Until the next `use`, commands on keys wait, each for `request-timeout` at most. They are checked again with the users that come.
+    package func awaitUsers() {
+        shared.options.withLock { $0.awaitsUsers = true }
+        sharedStateChanged()
+        onEveryLoop { $0.endLongWaits() }
+    }
+
+    private func endLongWaits() {
+        guard options.awaitsUsers else { return }
+        let time: NIODeadline = eventLoop.now - .nanoseconds(settings.requestTimeout.nanoseconds)
+        for handler in handlers.values { handler.giveUpWaitingForUsers(takenBy: time) }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.endLongWaits() }
     }
 
     private func follow(_ users: Users) {

@@ -1,3 +1,4 @@
+import NIOCore
 import RESP
 
 /// Copies of a connection's requests that were allowed and may wait for long. They are checked again when the users change.
@@ -14,9 +15,16 @@ extension ClientHandler {
         let lasts =
             switch action {
             case .blocked, .subscription: true
-            default: gateway.options.pause != nil
+            default: gateway.options.pause != nil || gateway.options.awaitsUsers
             }
         waiting.next = lasts ? CopiedArguments(arguments) : nil
+    }
+
+    /// Ends the wait of a request for the node's first users.
+    func giveUpWaitingForUsers(takenBy time: NIODeadline) {
+        guard next?.concernsKeys == true, let client, client.lastRequestAt <= time else { return }
+        next = .error("UNAVAILABLE this node has not reached its cluster yet, and nothing has happened: decree status says what is missing")
+        scheduleProcessing()
     }
 
     /// The client's ACL rules have changed.

@@ -11,6 +11,8 @@ enum DiagnosisCommands {
         CommandSpecification(container: "memory", .server, since: "4.0.0", "A container for commands about memory.", memory),
     ]
 
+    private static let ofEachNode: [CommandDescription.Tip] = [.anyOutput, .askAllNodes, .answerSpecially]
+
     private static let latency: [CommandSpecification] = [
         event("doctor", arity: 2, "Says in words how slow commands have been.") { _, events, gateway in .verbatim(advice(events, gateway))
         },
@@ -26,7 +28,7 @@ enum DiagnosisCommands {
         .help("latency", .server, since: "2.8.13"),
         // `LATENCY HISTOGRAM [command …]`
         CommandSpecification(
-            "latency|histogram", arity: -2, .administrative, .server, tips: [.anyOutput], since: "7.0.0", complexity: "O(N)",
+            "latency|histogram", arity: -2, .administrative, .server, tips: ofEachNode, since: "7.0.0", complexity: "O(N)",
             "Returns for each command how many calls took at most 1, 2, 4 … microseconds."
         ) { arguments, _, gateway in
             let names: Set<String> = Set((2..<arguments.count).map { arguments.text($0).lowercased() })
@@ -49,7 +51,8 @@ enum DiagnosisCommands {
                     .array([.text(LatencyEvents.name), .integer($0.second), .integer($0.milliseconds), .integer(events.longest)])
                 })
         },
-        event("reset", arity: -2, "Forgets the samples of some events, or of all.") { arguments, events, gateway in
+        event("reset", arity: -2, tips: [.askAllNodes, .allSucceed], "Forgets the samples of some events, or of all.") {
+            arguments, events, gateway in
             guard arguments.count == 2 || (2..<arguments.count).contains(where: { arguments.text($0) == LatencyEvents.name }) else {
                 return .integer(0)
             }
@@ -59,9 +62,10 @@ enum DiagnosisCommands {
     ]
 
     private static func event(
-        _ name: String, arity: Int, _ summary: String, reply: @escaping @Sendable (Arguments, LatencyEvents, Gateway) -> Reply
+        _ name: String, arity: Int, tips: [CommandDescription.Tip] = ofEachNode, _ summary: String,
+        reply: @escaping @Sendable (Arguments, LatencyEvents, Gateway) -> Reply
     ) -> CommandSpecification {
-        CommandSpecification("latency|\(name)", arity: arity, .administrative, .server, tips: [.anyOutput], since: "2.8.13", summary) {
+        CommandSpecification("latency|\(name)", arity: arity, .administrative, .server, tips: tips, since: "2.8.13", summary) {
             arguments, _, gateway in .reply(reply(arguments, gateway.shared.latencyEvents.withLock { $0 }, gateway))
         }
     }
@@ -88,7 +92,7 @@ enum DiagnosisCommands {
         usage("malloc-stats", "Says that the allocator has no statistics.") { _ in
             .verbatim("Stats not supported for the current allocator")
         },
-        usage("purge", "Answers OK: the allocator returns memory by itself.") { _ in .ok },
+        usage("purge", tips: [.askAllShards, .allSucceed], "Answers OK: the allocator returns memory by itself.") { _ in .ok },
         usage("stats", "Returns what takes the node's memory.") { usage in
             let fields: [(String, Int)] = [
                 ("peak.allocated", usage.peak), ("total.allocated", usage.resident), ("replication.backlog", 0), ("clients.slaves", 0),
@@ -101,8 +105,11 @@ enum DiagnosisCommands {
 
     private typealias Usage = (peak: Int, resident: Int, clients: Int, keyCount: Int)
 
-    private static func usage(_ name: String, _ summary: String, reply: @escaping @Sendable (Usage) -> Reply) -> CommandSpecification {
-        CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: [.anyOutput], since: "4.0.0", summary) { _, _, gateway in
+    private static func usage(
+        _ name: String, tips: [CommandDescription.Tip] = [.anyOutput, .askAllShards, .answerSpecially], _ summary: String,
+        reply: @escaping @Sendable (Usage) -> Reply
+    ) -> CommandSpecification {
+        CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: tips, since: "4.0.0", summary) { _, _, gateway in
             .gathering { completion in
                 gateway.info.countKeys(gateway) { sizes in
                     gateway.service.info { sections in

@@ -15,15 +15,21 @@ actor NodeUsers {
     private let log: Logger
     private var files: Users
     private var changes: UserChanges
+    /// The node has never read the map, so its gateway waits.
+    private var isNew: Bool
 
     /// Other nodes' requests may come in between.
     private static let attemptsMax: Int = 20
 
-    init(files: Users, changes: UserChanges, directory: String, _ runtime: NodeRuntimeHandle, log: Logger) {
+    init(files: Users, changes: UserChanges, isNew: Bool, directory: String, _ runtime: NodeRuntimeHandle, log: Logger) {
         (self.files, self.changes, path, self.runtime, self.log) = (files, changes, Self.path(directory), runtime, log)
+        self.isNew = isNew
     }
 
     private static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
+
+    /// A node of an earlier release has only its copy of the map.
+    static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileManager.default.fileExists(atPath: path(directory)) }
 
     static func copy(in directory: String) throws(ExitFailure) -> UserChanges {
         guard FileManager.default.fileExists(atPath: path(directory)) else { return UserChanges() }
@@ -34,7 +40,7 @@ actor NodeUsers {
     }
 
     /// The event loop gets the users before another call can change them, so it ends with the newest.
-    private func useCurrent() async { try? await runtime.use(changes.applied(to: files))?.get() }
+    private func useCurrent() async { if !isNew { try? await runtime.use(changes.applied(to: files))?.get() } }
 
     /// Reads the map once a second, until the task is cancelled. A notice of the node that has changed it is usually sooner.
     func watch() async {
@@ -42,12 +48,13 @@ actor NodeUsers {
         repeat {
             if hasRead, await refresh(isLocal: true) { continue }
             if await refresh(isLocal: false) { hasRead = true }
-        } while (try? await Task.sleep(for: .milliseconds(hasRead ? 1000 : 100))) != nil
+        } while (try? await Task.sleep(for: .milliseconds(hasRead ? 1000 : 20))) != nil
     }
 
     /// Returns whether the map has answered.
     private func refresh(isLocal: Bool) async -> Bool {
         do { if let stored = try await MapTable(runtime).users(isLocal: isLocal) { await follow(stored) } } catch { return false }
+        if exchange(&isNew, with: false) { await useCurrent() }
         return true
     }
 
@@ -77,6 +84,10 @@ actor NodeUsers {
     /// Nil asks only to read the map again.
     func reply(to request: UsersRequest?) async -> AdministrationReply {
         guard let request else { return await refresh(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
+        // The client was let in by the users of the files alone.
+        if isNew, await !refresh(isLocal: false) || changes.version > 0 {
+            return .refused("TRYAGAIN this node has only just got to know its users")
+        }
         let table: MapTable = MapTable(runtime)
         for _ in 0..<Self.attemptsMax {
             let stored: String?

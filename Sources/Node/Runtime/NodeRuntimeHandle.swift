@@ -34,7 +34,7 @@ final class NodeRuntimeHandle: Sendable {
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
 
     /// Throws if a port can't be opened.
-    static func start(_ parts: NodeParts, clientsMax: Int, users: Users) async throws -> NodeRuntimeHandle {
+    static func start(_ parts: NodeParts, clientsMax: Int, users: Users, awaitsUsers: Bool) async throws -> NodeRuntimeHandle {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: parts.groups.loopCount)
         let loops = LoopSet(Array(group.makeIterator()))
         var limits = GatewayLimits()
@@ -50,6 +50,7 @@ final class NodeRuntimeHandle: Sendable {
         let runtimes = try await EventLoopFuture.whenAllSucceed(made, on: loops.eventLoops[LoopPlacement.first]).get()
         let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, parts: parts)
         try await handle.use(users)?.get()
+        if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.awaitUsers() }.get() }
         do {
             // The ports open last.
             for runtime in runtimes.reversed() { try await runtime.eventLoop.flatSubmit { runtime.value.start() }.get() }

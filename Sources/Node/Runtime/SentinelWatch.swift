@@ -35,7 +35,8 @@ final class SentinelWatch {
         guard let own = cluster.node(node), let gateway = shards.gateway else { return }
         let reached: Set<NodeID> = shards.transport?.peers(heardWithin: SentinelChoice.silenceMax) ?? []
         let view: SentinelView = choice.view(
-            of: cluster, at: own, reached: reached, hasMajority: hasMajority(reached.union([node]), of: cluster), isStopping: isStopping,
+            of: cluster, at: own, reached: reached, hasMajority: !gateway.awaitsUsers && hasMajority(reached.union([node]), of: cluster),
+            isStopping: isStopping,
             now: shards.loop.eventLoop.now)
         gateway.sentinelClients.use(view)
         guard exchange(&serves, with: view.serves), !view.serves, !isStopping else { return }

@@ -13,8 +13,10 @@ package struct BackupExport {
     private let paths: [String]
     private let out: String
     private let dialect: RDBDialect
+    private let includesLibraries: Bool
 
-    package init(backup: String, out: String, dialect: RDBDialect) throws(ExitFailure) {
+    package init(backup: String, out: String, dialect: RDBDialect, includesLibraries: Bool) throws(ExitFailure) {
+        self.includesLibraries = includesLibraries
         (self.out, self.dialect) = (out, dialect)
         guard !FileManager.default.fileExists(atPath: out) else { throw .configuration("\(out) is there already: name a new file") }
         var isDirectory: ObjCBool = false
@@ -38,7 +40,9 @@ package struct BackupExport {
             for path in paths {
                 let table: BackupRows = try BackupRows(path: path, scratchPath: out + ".sqlite.part")
                 // Every shard has all libraries.
-                for library in table.libraries where libraries.insert(library.name).inserted { writer.write(library: library.source) }
+                for library in table.libraries where includesLibraries && libraries.insert(library.name).inserted {
+                    writer.write(library: library.source)
+                }
                 try table.forEachKey { key, rows in
                     let isWritten: Bool = try KeyExport(rows).write(key, to: &writer) { writer in
                         try checkDialect(of: writer, key)
@@ -54,12 +58,14 @@ package struct BackupExport {
         try file.write(writer.finish())
         try file.finish()
         printNow("\(out) has \(keyCount) keys and \(libraries.count) function libraries")
+        guard !libraries.isEmpty else { return }
+        printNow("a server does not start with a library that it can't load: try that before you need it, or use --without-functions")
     }
 
     private func checkDialect(of writer: RDBFileWriter, _ key: Key) throws {
-        guard dialect == .common, writer.dependsOnDialect else { return }
+        guard !writer.fitsDialect else { return }
         throw ExitFailure.usage(
-            "Redis and Valkey store \(KeyText.quoted(Database.name(of: key))) in different ways, as they do TTLs of hash fields: "
-                + "add --for redis (7.4 or later) or --for valkey (9 or later)")
+            "\(KeyText.quoted(Database.name(of: key))) has TTLs of fields, or a stream value of a length that servers store in different ways: "
+                + "name the server with --for redis (8.8), valkey (9.1), redis7.4, or without such TTLs redis7.0")
     }
 }

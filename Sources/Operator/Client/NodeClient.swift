@@ -10,8 +10,11 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
     /// True if the description is the node's error reply.
     let isAnswer: Bool
+    /// The connection is open, and nothing has come in time.
+    let isSilence: Bool
 
-    package init(_ description: String, isAnswer: Bool = false) {
+    package init(_ description: String, isAnswer: Bool = false, isSilence: Bool = false) {
+        self.isSilence = isSilence
         self.description = description
         self.isAnswer = isAnswer
     }
@@ -93,7 +96,7 @@ final class NodeClient: Sendable {
                     throw QueryError("\(address) answers '\(error.start)': is it a Decree node?")
                 }
                 guard reader.waitingBytes <= reader.bulkBytesMax else { throw QueryError("\(address) sends too much") }
-                guard let bytes = try receive(by: deadline) else { throw QueryError("\(address) does not answer in time") }
+                guard let bytes = try receive(by: deadline) else { throw QueryError("\(address) does not answer in time", isSilence: true) }
                 bytes.withUnsafeBytes { reader.append($0) }
             }
         }

@@ -44,9 +44,12 @@ struct ChangeRequests {
             let fields: Int = words[2...].firstIndex { $0.uppercasedText == "FIELDS" } ?? 2
             return [Array(words[..<2]) + (try setOptions(words[2..<fields], isOfField: true)) + words[fields...]]
         case ("RESTORE", 4...), ("RESTORE-ASKING", 4...): return try restore(words)
-        case ("XADD", 5...), ("XTRIM", 4...): return [withoutStreamOptions(words)]
+        case ("XADD", 5...), ("XTRIM", 4...): return [try withoutStreamOptions(words)]
         case ("XDELEX", 5...) where ["IDS", "KEEPREF"].contains(words[2].uppercasedText):
             return [[Bytes(word: "XDEL"), words[1]] + words.dropFirst(words[2].uppercasedText == "IDS" ? 4 : 5)]
+        // Up to Redis 7.0, only this says that a group has read a new entry. `XCLAIM` ignores `LASTID` here.
+        case ("XCLAIM", 14) where words[12].uppercasedText == "LASTID" && words[13] == words[5] && words[9].integer == 1:
+            return [words, [Bytes(word: "XGROUP"), Bytes(word: "SETID"), words[1], words[2], words[13]]]
         case ("FUNCTION", 3...): return [repeatable(function: words)]
         case ("ZADD", 4...):
             let options: Set<String> = ["NX", "XX", "GT", "LT", "CH", "INCR"]
@@ -103,9 +106,10 @@ struct ChangeRequests {
     }
 
     /// Redis has made the trimming exact, and leaves its `LIMIT` without an effect. `KEEPREF` is the default, and `IDMP` has been decided.
-    private func withoutStreamOptions(_ words: [Bytes]) -> [Bytes] {
+    private func withoutStreamOptions(_ words: [Bytes]) throws -> [Bytes] {
         var (kept, rest): ([Bytes], ArraySlice<Bytes>) = (Array(words[..<2]), words[2...])
         while let option = rest.first?.uppercasedText {
+            if option == "ACKED" || option == "DELREF" { throw RequestError("Decree lacks the option \(option)") }
             let isExact: Bool = kept.last(where: { $0 == Bytes(word: "~") }) == nil
             if let count = ["KEEPREF": 1, "IDMPAUTO": 2, "IDMP": 3, "LIMIT": isExact ? 2 : nil][option] ?? nil {
                 rest = rest.dropFirst(count)

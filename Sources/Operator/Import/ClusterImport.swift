@@ -45,9 +45,13 @@ package final class ClusterImport {
         return refusedCount == 0
     }
 
-    /// Returns false if the two sides differ.
+    /// Returns false if the two sides differ, or if an import has been left unfinished.
     package func check() throws -> Bool {
-        try ImportComparison(target, allowsOtherKeys: options.merges).run(try currentFiles())
+        let comparison: ImportComparison = ImportComparison(target, allowsOtherKeys: options.merges)
+        let isSame: Bool = try comparison.run(try currentFiles())
+        guard comparison.isUnfinished else { return isSame }
+        printNow("an import has not been cut over: its markers are there, and no key expires until --cut-over has ended")
+        return isSame && ImportFolder.isInUse(folderPath)
     }
 
     /// A server's snapshot has no name, so it goes with the process.
@@ -76,10 +80,12 @@ package final class ClusterImport {
         }
     }
 
+    private static func stop(at failure: String) -> ExitFailure {
+        .configuration("can't take \(failure). To go on without it, run this again with --skip-unsupported")
+    }
+
     private func refuse(_ subject: String, _ reason: String) throws {
-        guard options.skipsUnsupported || writer == nil else {
-            throw ExitFailure.configuration("can't take \(subject): \(reason). To go on without it, run this again with --skip-unsupported")
-        }
+        guard options.skipsUnsupported || writer == nil else { throw Self.stop(at: "\(subject): \(reason)") }
         printNow("can't take \(subject): \(reason)")
         refusedCount += 1
         writer?.state.skippedCount += 1
@@ -100,12 +106,13 @@ package final class ClusterImport {
     package func run() throws {
         let folder: ImportFolder = try ImportFolder(folderPath)
         if try !folder.tryToLock() {
-            guard options.cutsOver, !options.flushes else { throw ExitFailure.unavailable("another import is using \(folderPath)") }
+            guard options.cutsOver else { throw ExitFailure.unavailable("another import is using \(folderPath)") }
             printNow("waits for the running import to cut over")
             try folder.askForCutOver()
             guard try folder.readState() != nil else { throw ExitFailure.unavailable("the other import has ended: see its output") }
         }
-        var state: ImportState? = options.flushes ? nil : try folder.readState()
+        // A cut-over ends the import that is there, whatever has begun it.
+        var state: ImportState? = options.flushes && !options.cutsOver ? nil : try folder.readState()
         if state?.phase == .finished, !options.cutsOver { state = nil }
         do {
             switch source {
@@ -128,13 +135,17 @@ package final class ClusterImport {
                     "\(folderPath) has an unfinished import of \(state.source) into \(state.cluster), and this one is of \(source): "
                         + "finish that one, begin anew with --flush, or name another --data")
             }
+            if let failure = state.failure, !options.skipsUnsupported { throw Self.stop(at: failure) }
             if state.phase != .finished { printNow("goes on with the import in \(folderPath)") }
             return state
         }
         guard !options.isWithoutSource else { throw ExitFailure.configuration("\(folderPath) has no import that could be cut over") }
         let count: Int64 = options.merges || options.flushes ? 0 : try target.sizes().reduce(0) { $0 + $1.count }
         guard count == 0 else {
-            throw ExitFailure.configuration("the cluster has \(count) keys already: add to them with --merge, or delete them with --flush")
+            throw ExitFailure.configuration(
+                options.cutsOver
+                    ? "\(folderPath) has no import to cut over, and the cluster has \(count) keys: the import has ended, or has another --data"
+                    : "the cluster has \(count) keys already: add to them with --merge, or delete them with --flush")
         }
         return ImportState(
             id: String(UInt32.random(in: .min ... .max), radix: 16), source: source, cluster: target.cluster.name,
@@ -149,10 +160,11 @@ package final class ClusterImport {
         }
         let writer: ImportWriter = try ImportWriter(state, folder, target, times: reader.times, refuse: reader.refuse)
         self.writer = writer
-        writer.state.skippedCount = max(state.skippedCount, refusedCount)
+        writer.state.skippedCount = max(state.skippedCount, refusedCount) + (state.failure == nil ? 0 : 1)
+        writer.state.failure = nil
         if state.phase == .flushing {
             for words in [["FLUSHALL"], ["FUNCTION", "FLUSH"]] {
-                guard let error = try target.ask([words.map(Bytes.init(word:))], in: .first)[0].errorText else { continue }
+                guard let error = try target.askWithoutLeaving(words.map(Bytes.init(word:)), in: .first).errorText else { continue }
                 throw ExitFailure.unavailable("\(words[0]) fails: \(error)")
             }
             writer.state.phase = .writing
@@ -201,7 +213,7 @@ package final class ClusterImport {
         let writer: ImportWriter = try begin(state, folder, reader)
         if !isCopied {
             try copy(files, surveys, reader, writer)
-            try writer.reached(ImportPosition(part: ChangeFollower.part), database: 0)
+            try writer.reached(ImportPosition(part: ChangeFollower.part), database: files[0].streamDatabase)
             try writer.save()
             printNow("has copied the snapshot in \(PeriodicLine.time(startedAt.duration(to: .now)))")
         }
@@ -215,11 +227,12 @@ package final class ClusterImport {
     private func finish(_ folder: ImportFolder) throws {
         guard let writer else { return }
         if writer.state.phase != .finished {
+            if writer.state.phase == .writing { try writer.verifyMarkers() }
             writer.state.phase = .finishing
             try writer.save()
             try writer.removeMarkers()
             if writer.state.holdsKeys || writer.state.holdsFields {
-                printNow("the cluster has all data, and clients may use it. Its TTLs are being set")
+                printNow("the cluster has all data. Its TTLs are being set")
                 try TimeRelease(target: target, includesFields: writer.state.holdsFields).run {
                     progress.print("has looked at the TTLs of \($0) keys")
                 }

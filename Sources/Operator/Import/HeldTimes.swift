@@ -7,8 +7,8 @@ import Rows
 /// remove what expires.
 final class HeldTimes {
     static let distance: Int64 = 160 << 40
-    /// It has room for the times up to the year 2109.
-    static let range: Range<Int64> = distance..<distance + 1 << 42
+    /// It has room for the times up to the year 4199, and ends before 9999, which applications use for "never".
+    static let range: Range<Int64> = distance..<distance + 1 << 46
 
     private let isHolding: Bool
     private(set) var hasHeldKeys: Bool = false

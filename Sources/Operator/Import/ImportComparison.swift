@@ -26,6 +26,8 @@ final class ImportComparison {
     private var difference: String?
     private var differenceCount: Int = 0
     private var keyCount: Int = 0
+    /// The cluster has held times or markers.
+    private(set) var isUnfinished: Bool = false
     /// How many of the source's keys each database of the cluster has, without those that may expire before they are counted.
     private var foundCounts: [UInt64: Int64] = [:]
 
@@ -96,6 +98,7 @@ final class ImportComparison {
             let isMissing: Bool = asked.isLast && (reply == .integer(-2) || reply.errorText != nil)
             difference = isMissing ? found : difference ?? found
             guard asked.isLast else { continue }
+            if case .integer(let time) = reply, HeldTimes.range ~= time { isUnfinished = true }
             if reply == .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
             let isLasting: Bool = asked.key.expiresAt.map { $0 > ValueComparison.now + 86_400_000 } ?? false
             if isLasting, !isMissing, reply != .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
@@ -124,6 +127,7 @@ final class ImportComparison {
                 if key.database == database.number, case let hash = Checksum.of(key.name), hash % passCount == pass { hashes.insert(hash) }
             }
             try target.forEachPageOfKeys(in: database) { keys in
+                if keys.contains(where: { $0.firstRange(of: marker) != nil }) { isUnfinished = true }
                 let others: [Bytes] = keys.filter {
                     let hash: UInt64 = Checksum.of($0)
                     return hash % passCount == pass && !hashes.contains(hash) && $0.firstRange(of: marker) == nil

@@ -4,14 +4,17 @@ import Node
 
 /// The files of an import that is under way: its state, and what a running source has sent. One process at a time uses them.
 final class ImportFolder {
+    private static let lockName: String = "import.lock"
+
     let path: String
+
     private var lock: Int32 = -1
     /// Held by a process that waits for the cut-over. A lock ends with its process, so no request is left behind.
     private var request: Int32 = -1
 
     var snapshotPath: String { path + "/snapshot.rdb" }
     private var statePath: String { path + "/import.json" }
-    private var lockPath: String { path + "/import.lock" }
+    private var lockPath: String { "\(path)/\(Self.lockName)" }
     private var requestPath: String { path + "/cut-over.lock" }
 
     init(_ path: String) throws(ExitFailure) {
@@ -33,8 +36,12 @@ final class ImportFolder {
         guard flock(request, LOCK_SH) == 0, flock(lock, LOCK_EX) == 0 else { throw OutputFile.failure("lock", lockPath) }
     }
 
-    var isCutOverAskedFor: Bool {
-        let descriptor: Int32 = open(requestPath, O_RDONLY | O_CLOEXEC)
+    var isCutOverAskedFor: Bool { Self.isLocked(requestPath) }
+
+    static func isInUse(_ path: String) -> Bool { isLocked("\(path)/\(lockName)") }
+
+    private static func isLocked(_ path: String) -> Bool {
+        let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
         return flock(descriptor, LOCK_EX | LOCK_NB) != 0

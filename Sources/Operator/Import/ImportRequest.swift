@@ -8,7 +8,7 @@ import Sharding
 struct ImportRequest {
     enum Kind: Hashable {
         case usual
-        /// It needs a transaction of its own, since a leader may run that as a script, which has little time.
+        /// No other request is under way beside it: it uses another database, or a leader runs it as a script, which has little time.
         case alone
         /// It concerns all shards, so no transaction can hold it. It bears being sent twice.
         case clusterWide(deletesKeys: Bool)
@@ -108,7 +108,7 @@ struct ImportLimits {
         let keys: [Key] = parsed.operation?.routedKeys.all ?? []
         try checkShard(of: keys)
         // `PFADD` is frequent, and cheap also in a script.
-        let isAlone: Bool = parsed.hasProcedureFallback && name != "PFADD"
+        let isAlone: Bool = parsed.hasProcedureFallback && name != "PFADD" || keys.contains { Database(of: $0) != database }
         return request(keys.first.map(Database.name) ?? words.dropFirst().first ?? [], isAlone ? .alone : .usual)
     }
 }

@@ -71,8 +71,11 @@ struct ImportState: Codable, Hashable {
     var databases: Set<UInt8> = []
     /// Whether a marker has to be in the cluster.
     var hasMarkers: Bool = false
+    var hasLostKeys: Bool = false
     var holdsKeys: Bool = false
     var holdsFields: Bool = false
     /// Keys and commands that were left out, or have failed.
     var skippedCount: Int = 0
+    /// A request that has failed within its transaction, and has stopped the import. No later run meets it again.
+    var failure: String?
 }

@@ -31,6 +31,8 @@ final class ImportTarget {
         try ParsedFile(text: try client.ask(["DECREE", "CONFIG"], timeoutSeconds: 10).text ?? "", name: "the node's cluster file").cluster
     }
 
+    private var replySeconds: Int { 10 + 2 * Int(cluster.settings.requestTimeout.nanoseconds / 1_000_000_000) }
+
     /// Accepts what the nodes accept.
     var parser: CommandParser {
         var limits: GatewayLimits = GatewayLimits()
@@ -55,9 +57,8 @@ final class ImportTarget {
     }
 
     /// The replies to what `bytes` has made of so many requests. Throws if one of them is a passing error.
-    func replies(_ count: Int, from client: NodeClient) throws -> [Reply] {
-        let seconds: Int = 10 + 2 * Int(cluster.settings.requestTimeout.nanoseconds / 1_000_000_000)
-        let all: [Reply] = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds)) }
+    func replies(_ count: Int, from client: NodeClient, seconds: Int? = nil) throws -> [Reply] {
+        let all: [Reply] = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replySeconds)) }
         for case .error(let text) in all {
             if Self.passingErrors.contains(where: text.hasPrefix) { throw QueryError(text, isAnswer: true) }
             if text.hasPrefix("NOPERM") || text.hasPrefix("NOAUTH") {
@@ -76,6 +77,21 @@ final class ImportTarget {
 
     /// For requests that bear being sent twice.
     func ask(_ requests: [[Bytes]], in database: Database) throws -> [Reply] { try retrying { _ in try attempt(requests, in: database) } }
+
+    /// For a request that no marker guards. A silent node could carry it out later, after writes at another node, so its answer is awaited.
+    func askWithoutLeaving(_ words: [Bytes], in database: Database) throws -> Reply {
+        try retrying { _ in
+            let client: NodeClient = try client(0)
+            client.send(Self.bytes(of: [words], in: database))
+            do { return try replies(1, from: client, seconds: max(waitSeconds, replySeconds))[0] } catch let error as QueryError
+                where error.isSilence
+            {
+                throw ExitFailure.unavailable(
+                    "\(address) has got \(words[0].uppercasedText), and does not answer. It could still carry that out: restart or stop that node, and then run the command again"
+                )
+            }
+        }
+    }
 
     /// Calls `body` again after a `QueryError`, with new connections and the current shards. `body` is told whether it has failed before.
     func retrying<Value>(_ body: (_ isRetry: Bool) throws -> Value) throws -> Value {

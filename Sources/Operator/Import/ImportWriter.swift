@@ -45,8 +45,9 @@ final class ImportWriter {
         (self.state, self.folder, self.target, self.times, self.refuse) = (state, folder, target, times, refuse)
         saved = (state, .now)
         try folder.save(state)
-        guard state.phase == .writing, try !target.retrying({ _ in try hasMarkers() }), state.hasMarkers else { return }
-        throw ExitFailure.configuration("the cluster no longer has what the import in \(folder.path) has written: begin anew with --flush")
+        guard state.phase == .writing else { return }
+        try target.retrying { _ in try fence(allLanes) }
+        if state.hasLostKeys || state.hasMarkers && markers.isEmpty { throw lostKeys }
     }
 
     private var allLanes: [Lane] {
@@ -54,11 +55,6 @@ final class ImportWriter {
         return state.layouts.enumerated().flatMap { index, layout in
             layout.markers.indices.flatMap { shard in databases.map { Lane(layout: index, shard: shard, database: $0) } }
         }
-    }
-
-    private func hasMarkers() throws -> Bool {
-        try fence(allLanes)
-        return !markers.isEmpty
     }
 
     private func marker(_ lane: Lane) -> Bytes { state.layouts[lane.layout].markers[lane.shard] }
@@ -97,9 +93,13 @@ final class ImportWriter {
 
     /// No marker records such a request, so the state does: it is repeated only while nothing has come after it.
     private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
-        if deletesKeys { state.hasMarkers = false }
+        if deletesKeys {
+            try verifyMarkers()
+            state.hasMarkers = false
+            markers = markers.filter { request.words[0].uppercasedText == "FLUSHDB" && $0.key.database != request.database }
+        }
         try save()
-        let error: String? = try target.ask([request.words], in: request.database)[0].errorText
+        let error: String? = try target.askWithoutLeaving(request.words, in: request.database).errorText
         if let error, !error.contains("Library not found") { try refuse(request.subject, error) }
         try reached(request.position, database: Int64(request.database.number))
         try save()
@@ -154,7 +154,7 @@ final class ImportWriter {
             for (lane, requests, client) in wave { client.send(ImportTarget.bytes(of: transaction(requests, lane), in: lane.database)) }
             var refusal: ([ImportRequest], String)?
             for (lane, requests, client) in wave {
-                refusal = try take(try target.replies(requests.count + 3, from: client), to: requests, lane, &splitCount) ?? refusal
+                refusal = try take(try target.replies(requests.count + 4, from: client), to: requests, lane, &splitCount) ?? refusal
             }
             if let refusal { return refusal }
         }
@@ -163,16 +163,23 @@ final class ImportWriter {
 
     private func transaction(_ requests: [ImportRequest], _ lane: Lane) -> [[Bytes]] {
         let mark: [Bytes] = [Bytes(word: "HSET"), marker(lane), Bytes(word: "position"), requests[requests.count - 1].position.text]
-        return [[Bytes(word: "MULTI")]] + requests.map(\.words) + [mark, [Bytes(word: "EXEC")]]
+        return [[Bytes(word: "MULTI")]] + requests.map(\.words) + [position(lane), mark, [Bytes(word: "EXEC")]]
     }
 
     private func take(_ replies: [Reply], to requests: [ImportRequest], _ lane: Lane, _ splitCount: inout Int) throws
         -> ([ImportRequest], String)?
     {
         if case .array(let results)? = replies.last {
+            if results.count > requests.count { try note(results[requests.count], of: lane) }
             markers[lane] = requests.last?.position
             state.hasMarkers = true
-            for case (let request, .error(let text)) in zip(requests, results) { try refuse(request.subject, text) }
+            for case (let request, .error(let text)) in zip(requests, results) {
+                do { try refuse(request.subject, text) } catch {
+                    state.failure = "\(request.subject): \(text)"
+                    try save()
+                    throw error
+                }
+            }
             return nil
         }
         guard let index = replies.firstIndex(where: { $0.errorText != nil }), let text = replies[index].errorText else {
@@ -203,12 +210,30 @@ final class ImportWriter {
     private func fence(_ lanes: [Lane]) throws {
         for (database, lanes) in Dictionary(grouping: lanes, by: \.database) {
             let fences: [[Bytes]] = lanes.map { [Bytes(word: "HINCRBY"), marker($0), Bytes(word: "fence"), Bytes(word: 1)] }
-            let reads: [[Bytes]] = lanes.map { [Bytes(word: "HGET"), marker($0), Bytes(word: "position")] }
+            let reads: [[Bytes]] = lanes.map(position)
             let replies: [Reply] = try target.attempt(fences + reads, in: database)
             if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(error, isAnswer: true) }
-            for (lane, reply) in zip(lanes, replies[lanes.count...]) { markers[lane] = reply.bulk.flatMap(ImportPosition.init(text:)) }
+            for (lane, reply) in zip(lanes, replies[lanes.count...]) { try note(reply, of: lane) }
         }
     }
+
+    private func position(_ lane: Lane) -> [Bytes] { [Bytes(word: "HGET"), marker(lane), Bytes(word: "position")] }
+
+    /// A marker never goes back.
+    private func note(_ reply: Reply, of lane: Lane) throws {
+        let position: ImportPosition? = reply.bulk.flatMap(ImportPosition.init(text:))
+        guard let known = markers[lane], position.map({ $0 < known }) ?? true else { return markers[lane] = position }
+        state.hasLostKeys = true
+        try save()
+        throw lostKeys
+    }
+
+    private var lostKeys: ExitFailure {
+        .configuration("the cluster no longer has what the import in \(folder.path) has written: begin anew with --flush")
+    }
+
+    /// Throws if somebody else has deleted what was written.
+    func verifyMarkers() throws { try target.retrying { _ in try fence(Array(markers.keys)) } }
 
     func removeMarkers() throws {
         for (database, lanes) in Dictionary(grouping: allLanes, by: \.database) {

@@ -12,6 +12,8 @@ final class SourceFile: RDBSource {
     let byteCount: Int
     /// Differs for another file, and after a change.
     let identity: String
+    /// Known once the snapshot has been read.
+    private(set) var streamDatabase: Int64 = 0
     private let descriptor: Int32
 
     /// `name` is what messages call it.
@@ -49,6 +51,7 @@ final class SourceFile: RDBSource {
             var reader: RDBFileReader = try RDBFileReader(self)
             while case let offset = reader.offset, let item = try reader.next() { try body(item, offset, &reader) }
             let end: Int = reader.offset + (reader.version >= 5 ? 8 : 0)
+            streamDatabase = reader.streamDatabase
             if verifies { try reader.verifyChecksum() }
             return end
         } catch let problem as RDBFileProblem {
@@ -60,9 +63,16 @@ final class SourceFile: RDBSource {
 
     /// The files of a dump, of an AOF, or of an AOF's directory or manifest, in the order in which Redis loads them.
     static func all(at path: String) throws -> [SourceFile] {
+        guard FileManager.default.fileExists(atPath: path) else {
+            throw ExitFailure.inputOutput("\(path) is not there: name an RDB file, an AOF, or a running server as redis://HOST:PORT")
+        }
         var manifest: String = path
         if let names = try? FileManager.default.contentsOfDirectory(atPath: path) {
             let found: [String] = names.filter { $0.hasSuffix(".manifest") && !$0.hasPrefix("temp-") }
+            if found.isEmpty, let inner = ["appendonlydir", "dump.rdb"].first(where: names.contains) {
+                throw ExitFailure.usage(
+                    "\(path) is a directory without an AOF's manifest: name \(path)/\(inner), if that is the current data")
+            }
             guard found.count == 1 else {
                 throw ExitFailure.usage(
                     "\(path) has \(found.count) manifests of an AOF: name Redis's appendonlydir, a manifest, or an RDB file")

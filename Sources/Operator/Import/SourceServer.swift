@@ -31,7 +31,12 @@ package struct SourceServer: Sendable {
 
     private func connect() throws(QueryError) -> NodeClient {
         let client: NodeClient = try NodeClient(address, access, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
-        _ = try client.ask(["PING"], timeoutSeconds: 10)
+        do throws(QueryError) { _ = try client.ask(["PING"], timeoutSeconds: 10) } catch {
+            guard !error.isAnswer, error.description.contains("certif") else { throw error }
+            throw QueryError(
+                "\(address) makes no encrypted connection: name its authority with --source-tls, and a certificate of that with --source-certificate"
+            )
+        }
         return client
     }
 
@@ -40,6 +45,7 @@ package struct SourceServer: Sendable {
         let lines: [Substring] =
             try connect().ask(["INFO", "replication"], timeoutSeconds: 10).text?.split(whereSeparator: \.isNewline) ?? []
         func field(_ name: String) -> String? { lines.first { $0.hasPrefix(name + ":") }.map { String($0.dropFirst(name.count + 1)) } }
+        guard field("master_link_status") != "down" else { throw QueryError("it is a replica that has lost its primary", isAnswer: true) }
         guard let id = field("master_replid"), let offset = field("master_repl_offset").flatMap({ Int($0) }) else {
             throw QueryError("INFO has no replication offset", isAnswer: true)
         }
@@ -58,7 +64,9 @@ package struct SourceServer: Sendable {
         client.send(Reply.request(["PSYNC", id, String(offset)]))
         let stream: ReplicationStream = ReplicationStream(client)
         let line: String = try stream.line()
-        guard line.hasPrefix("+") else { throw QueryError("PSYNC is refused: \(line.dropFirst())", isAnswer: true) }
+        guard line.hasPrefix("+") else {
+            throw QueryError("PSYNC is refused: \(line.dropFirst()). If the server takes no replica, import its RDB file", isAnswer: true)
+        }
         return (stream, line.dropFirst().split(separator: " "))
     }
 
@@ -79,8 +87,7 @@ package struct SourceServer: Sendable {
             try file.finish()
             return (stream, ImportState.Replication(id: String(answer[1]), offset: offset))
         } catch {
-            let hint: String = (error as? QueryError)?.isAnswer == true ? ". If it takes no replica, import its RDB file" : ""
-            throw error as? ExitFailure ?? .unavailable("the source gives no snapshot: \(error)\(hint)")
+            throw error as? ExitFailure ?? .unavailable("the source gives no snapshot: \(error)")
         }
     }
 }
