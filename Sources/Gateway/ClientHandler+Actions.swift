@@ -31,7 +31,7 @@ extension ClientHandler {
         case .query(let request, let form, let words):
             if case .command(.query(let query)) = request, words == nil, client.tracking == nil, read(query, form, client) { return }
             guard let sequence = begin(action, .query, form, client) else { return }
-            if client.tracking != nil { track(request.keys, sequence, client) }
+            if client.tracking != nil { ring.track(TrackedCommand(reading: request.keys, client, gateway), of: sequence) }
             let fallback = words.map { procedure(ProcedureRequest(words: $0, keys: request.keys), client) }
             let shard = gateway.service.execute(request) { [self] reply in
                 // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
@@ -42,6 +42,7 @@ extension ClientHandler {
         case .mutation(let mutation, let form):
             // A change of all shards takes several steps, which no command of this client may overtake.
             guard let sequence = begin(action, mutation.isClusterWide ? .alone : .mutation, form, client) else { return }
+            if client.tracking != nil { ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
             let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
             let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] reply in
                 if let ownKey { gateway.hasWritten(ownKey, reply, client) }
@@ -78,8 +79,7 @@ extension ClientHandler {
         case .execute(let transaction): execute(transaction, action, client)
         case .procedure(let request):
             guard let sequence = begin(action, kind(ofProcedureFor: request.keys.first), .value, client) else { return }
-            track(request.keys, sequence, client)
-            order.take(procedure(request, client), sequence)
+            take(procedure(request, client), sequence, client)
         case .loadLibraries(let sources, let policy, let answersName):
             // It is compiled first, so a write behind it would overtake it.
             guard let sequence = begin(action, .alone, .value, client) else { return }
@@ -191,7 +191,7 @@ extension ClientHandler {
         let kind = queued.hasScripts ? kind(ofProcedureFor: keys.first) : mustWait ? .alone : isLogged ? .mutation : .query
         guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }
         client.unwatch()
-        if client.tracking != nil { track(interpreter.queue.readKeys(of: queued), sequence, client) }
+
         if queued.hasScripts, !queued.listsKeys || gateway.service.shardCount == 1 {
             let version = UInt8(client.version.rawValue)
             let own: [CopiedArguments?] = queued.requests.map { TransactionQueue.needsConnection($0) ? $0 : nil }
@@ -200,7 +200,7 @@ extension ClientHandler {
                 watched: watched, requests: zip(queued.requests, own).map { $1 == nil ? $0.all : [Bytes("PING".utf8)] },
                 sources: queued.sources, database: client.database,
                 isTransaction: true, replyVersion: version, keys: keys, user: client.restrictedName)
-            return order.take(procedure, sequence)
+            return take(procedure, sequence, client)
         }
         let commands = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         // A split may have come since the commands were queued.
@@ -210,6 +210,10 @@ extension ClientHandler {
         // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
         if parts.contains(where: \.usesConnection) { isGathering = true }
         let transaction = Transaction(conditions: watched, commands: commands)
+        if client.tracking != nil {
+            let read: [Key] = interpreter.queue.readKeys(of: queued)
+            ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
+        }
         guard !commands.isEmpty || !watched.isEmpty else {
             return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
         }
@@ -296,18 +300,24 @@ extension ClientHandler {
 
     // MARK: - Tracking
 
-    private func track(_ keys: [Key], _ sequence: Int, _ client: ClientState) {
-        if gateway.reads(keys, client) { ring.track(keys, of: sequence) }
+    private func take(_ procedure: Procedure, _ sequence: Int, _ client: ClientState) {
+        var procedure: Procedure = procedure
+        if let mode = client.tracking {
+            procedure.tracker = mode.tracker
+            ring.track(TrackedCommand(running: procedure, client, gateway), of: sequence)
+        }
+        order.take(procedure, sequence)
     }
 
-    /// A key may have changed after the leader has read it, and before its reply came. So the client gets a second invalidation after the reply.
-    func tellChanged(_ keys: [[UInt8]], _ client: ClientState) {
-        let changed = gateway.shared.clients.withLock { $0.tracking.hasRead(client.id, keys) }
-        guard !changed.isEmpty, let mode = client.tracking else { return }
-        if mode.redirect == nil, client.version == .resp3 {
-            output.newest.write(.push([.text("invalidate"), .array(changed.map { .bulk(Database.name(of: $0)) })]), as: .resp3)
-        } else {
-            gateway.withClients { $0.invalidate(changed, for: client.id) }
+    /// Writes the invalidations that follow a reply.
+    func invalidate(after command: TrackedCommand, _ client: ClientState) {
+        for keys in command.invalidations(client, gateway) {
+            guard let mode = client.tracking else { return }
+            if mode.redirect == nil, client.version == .resp3 {
+                output.newest.write(.invalidation(of: keys), as: .resp3)
+            } else {
+                gateway.withClients { $0.invalidate(keys, for: client.id) }
+            }
         }
     }
 

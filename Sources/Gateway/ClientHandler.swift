@@ -412,7 +412,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
-        defer { if let keys = slot.tracked, let client { tellChanged(keys, client) } }
+        defer { if let tracked = slot.tracked, let client { invalidate(after: tracked, client) } }
         guard !slot.isSilent else { return }
         let start: Int = output.newest.readableBytes
         output.newest.write(answer, in: slot.form, as: slot.version)

@@ -159,6 +159,7 @@ final class PipelineOrder {
             _ = handler.completesTransaction(sequence, with: nil)
             return handler.completed(sequence, reply, isQuery: false)
         }
+        if let reads = answer.reads { handler.ring.waitingSlot(sequence)?.tracked?.scriptKeys = reads.keys }
         for publication in answer.publications { _ = handler.gateway.publish(publication) }
         handler.order.estimate.observe(answer.reply.count)
         if handler.completesTransaction(sequence, with: answer.reply) { return }

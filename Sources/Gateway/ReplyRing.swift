@@ -26,8 +26,8 @@ struct ReplyRing {
         var isSilent = false
         /// Nil where the answer was known at once.
         var command: CommandUnderway?
-        /// The keys that the client caches by this reply.
-        var tracked: [Key]?
+        /// Nil unless the client tracks keys.
+        var tracked: TrackedCommand?
     }
 
     private var slots: [Slot?] = []
@@ -57,7 +57,10 @@ struct ReplyRing {
         return true
     }
 
-    mutating func track(_ keys: [Key], of sequence: Int) { slots[sequence & (slots.count - 1)]?.tracked = keys }
+    mutating func track(_ command: TrackedCommand, of sequence: Int) { slots[sequence & (slots.count - 1)]?.tracked = command }
+
+    /// That of the oldest reply owed.
+    var firstTracked: TrackedCommand? { count > 0 ? slots[head & (slots.count - 1)]?.tracked : nil }
 
     /// Nil if its answer has come.
     func waitingSlot(_ sequence: Int) -> Slot? { isWaiting(sequence) ? slots[sequence & (slots.count - 1)] : nil }

@@ -9,7 +9,7 @@ package struct KeyChanges: Hashable, Sendable {
 
     /// The command that has made the changes. It is no part of their value, and does not travel.
     package struct Cause: Hashable, Sendable {
-        private let command: (any Hashable & Sendable)?
+        package let command: (any Hashable & Sendable)?
 
         package init(_ command: (any Hashable & Sendable)? = nil) { self.command = command }
 

@@ -1,30 +1,54 @@
 package import Rows
 package import ShardState
 
-/// What the log keeps of a procedure's reply: the reply itself in RESP, and messages to be published once its effects are durable. In bytes:
-/// count of messages, for each whether it is sharded u8, channel and payload; then the reply.
+/// What the log keeps of a procedure's reply: the reply itself in RESP, and notes for the client's node.
 package struct ProcedureReply {
-    package let publications: [Publication]
-    package let reply: [UInt8]
+    /// For a client that tracks keys.
+    package struct Reads {
+        /// As in the procedure.
+        package let tracker: UInt64
+        package let keys: [Key]
+    }
+
+    /// To be published once the effects are durable.
+    package private(set) var publications: [Publication] = []
+    package private(set) var reads: Reads?
+    package private(set) var reply: [UInt8] = []
 }
 
+/// The byte form: count of notes, each with its kind u8; then the reply. A message (0, or 1 if it is sharded) has its channel and payload.
+/// The reads (2, from feature level 3 on) have the tracker u64 and a list of keys.
 extension ProcedureReply: ByteForm {
+    private static let readsKind: UInt8 = 2
+
     package var byteCount: Int { reply.count + 1 }
 
     package func write(to writer: inout ByteWriter) {
-        writer.write(list: publications) { writer, publication in
-            writer.write(flag: publication.isSharded)
-            writer.write(counted: publication.channel)
-            writer.write(counted: publication.payload)
+        let notes: [Publication?] = publications + (reads == nil ? [] : [nil])
+        writer.write(list: notes) { writer, publication in
+            if let publication {
+                writer.write(flag: publication.isSharded)
+                writer.write(counted: publication.channel)
+                writer.write(counted: publication.payload)
+            } else if let reads {
+                writer.write(Self.readsKind)
+                writer.write(reads.tracker)
+                writer.write(list: reads.keys)
+            }
         }
         writer.write(raw: reply)
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        publications = try reader.readList { (reader) throws(CodingError) in
-            let isSharded = try reader.read(UInt8.self) == 1
-            return Publication(channel: try reader.readCounted(), payload: try reader.readCounted(), isSharded: isSharded)
+        var reads: Reads?
+        let notes: [Publication?] = try reader.readList { (reader) throws(CodingError) in
+            let kind: UInt8 = try reader.read()
+            guard kind == Self.readsKind else {
+                return Publication(channel: try reader.readCounted(), payload: try reader.readCounted(), isSharded: kind == 1)
+            }
+            reads = Reads(tracker: try reader.read(), keys: try reader.readList())
+            return nil
         }
-        reply = try reader.read(raw: reader.remaining)
+        self.init(publications: notes.compactMap { $0 }, reads: reads, reply: try reader.read(raw: reader.remaining))
     }
 }

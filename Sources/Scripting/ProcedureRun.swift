@@ -27,6 +27,8 @@ final class ProcedureRun {
     private var rows: StagedRows
     private var mutations: [Mutation] = []
     private var publications: [Publication] = []
+    /// Only for a client that tracks keys.
+    private var readKeys: Set<Key> = []
     /// The approximate size of `mutations` and `publications`.
     private var effectByteCount: Int = 0
     private var deletesAll = false
@@ -89,9 +91,13 @@ final class ProcedureRun {
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
         guard charge(0, after: engine.thread.now - startedAt) else { return nil }
+        let answer: ProcedureReply = ProcedureReply(
+            publications: publications,
+            reads: procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.lexicographicallyPrecedes($1) }) },
+            reply: reply.getBytes(at: 0, length: reply.readableBytes) ?? [])
         let effects = Transaction(
             conditions: procedure.watched, commands: mutations.map { .mutation($0) },
-            reply: ProcedureReply(publications: publications, reply: reply.getBytes(at: 0, length: reply.readableBytes) ?? []).bytes)
+            reply: answer.bytes)
         let all = found.all
         let result = ProcedureResult(
             transaction: effects, found: all,
@@ -116,7 +122,7 @@ final class ProcedureRun {
     }
 
     private func ended(with reply: String) -> ProcedureResult {
-        let reply = ProcedureReply(publications: [], reply: Array(reply.utf8)).bytes
+        let reply = ProcedureReply(reply: Array(reply.utf8)).bytes
         return ProcedureResult(
             transaction: Transaction(conditions: [], commands: [], reply: reply), written: [], deletesAll: false, isStopped: true)
     }
@@ -217,6 +223,7 @@ final class ProcedureRun {
 
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
         try check(.query(query))
+        if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
         if case .read(let read) = query, !read.isLinear { try reading { try source.charge(Self.costlyReadSteps) } }
         let outcome = try reading { try stateMachine.answer(query, from: rows, at: time) }
         try checkMemory(outcome.byteCount)

@@ -47,6 +47,8 @@ package struct Procedure: Hashable, Sendable {
     package var position: Position?
     /// No leader has got it before. Only then may it be answered without an entry.
     package private(set) var isFirstAttempt: Bool = false
+    /// Stands for a client that tracks keys. The reply then names it, and the keys that have been read. Nil below feature level 3.
+    package var tracker: UInt64?
 
     package init(
         watched: [WatchedKey] = [], requests: [[[UInt8]]], sources: [Source] = [], database: Database = .first, isTransaction: Bool = false,
@@ -75,7 +77,7 @@ package struct Procedure: Hashable, Sendable {
     package var withSourcesInRequests: Procedure {
         let texts = Dictionary(sources.map { ($0.hash, $0.text) }) { first, _ in first }
         var procedure = self
-        (procedure.sources, procedure.position) = ([], nil)
+        (procedure.sources, procedure.position, procedure.tracker) = ([], nil, nil)
         procedure.requests = requests.map { request in
             guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return request }
             return [Bytes("EVAL".utf8) + request[0].dropFirst("EVALSHA".utf8.count), text] + request.dropFirst(2)
@@ -85,13 +87,15 @@ package struct Procedure: Hashable, Sendable {
 }
 
 /// The byte form: flags u8 (bit 0 transaction, bits 1 to 6 the database, bit 7 feature level 3), version u8, the optional user, keys, watched
-/// keys as in a transaction, count of requests, and each as a list. With bit 7 there follow the position u8, whether this is the first
-/// attempt u8, count of sources, and for each its hash and its optional text.
+/// keys as in a transaction, count of requests, and each as a list. With bit 7 there follow the position u8, flags u8 (bit 0 the first
+/// attempt, bit 1 a tracker), that tracker u64, count of sources, and for each its hash and its optional text.
 extension Procedure {
     private static let thirdLevelFlag: UInt8 = 0x80
 
     var byteCount: Int {
-        let requested = requests.reduce(20 + (user?.count ?? 0)) { sum, request in request.reduce(sum + 5) { $0 + $1.count + 3 } }
+        let requested = requests.reduce((tracker == nil ? 20 : 28) + (user?.count ?? 0)) { sum, request in
+            request.reduce(sum + 5) { $0 + $1.count + 3 }
+        }
         let withSources = sources.reduce(requested) { $0 + $1.hash.count + ($1.text?.count ?? 0) + 6 }
         return watched.reduce(keys.reduce(withSources) { $0 + $1.count + 3 }) { $0 + $1.key.count + 11 }
     }
@@ -105,7 +109,8 @@ extension Procedure {
         writer.write(list: requests) { $0.write(list: $1) }
         guard let position else { return }
         writer.write(position.rawValue)
-        writer.write(flag: isFirstAttempt)
+        writer.write(UInt8(isFirstAttempt ? 1 : 0) | (tracker == nil ? 0 : 2))
+        if let tracker { writer.write(tracker) }
         writer.write(list: sources) { writer, source in
             writer.write(counted: source.hash)
             writer.write(optional: source.text)
@@ -125,7 +130,10 @@ extension Procedure {
         guard flags & Self.thirdLevelFlag != 0 else { return }
         position = Position(rawValue: try reader.read())
         guard position != nil else { throw .malformed("the position of a procedure") }
-        isFirstAttempt = try reader.readFlag("whether a procedure is sent for the first time")
+        let options: UInt8 = try reader.read()
+        guard options < 4 else { throw .malformed("the flags of a procedure") }
+        isFirstAttempt = options & 1 != 0
+        if options & 2 != 0 { tracker = try reader.read() }
         sources = try reader.readList { (item) throws(CodingError) in Source(hash: try item.readCounted(), text: try item.readOptional()) }
     }
 }

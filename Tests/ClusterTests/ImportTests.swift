@@ -91,6 +91,7 @@ extension ClusterTests {
             for _ in 0..<3 { waitForProgress() }
             try cluster.start(cluster.nodes[0])
             cluster.waitUntilServing(seconds: 60)
+            for key in try move.ask("KEYS", "?:ready:*").items { _ = try move.ask("DEL", key.text ?? "") }
             isOver.store(true, ordering: .relaxed)
             load.join()
             try move.send([["XREADGROUP", "GROUP", "g", "d", "COUNT", "2", "STREAMS", "b:stream", ">"]])
@@ -194,7 +195,7 @@ extension ClusterTests {
             let again = try RedisServer(in: back)
             defer { again.stop() }
             _ = try RESPClient.ask(again.address, ["CONFIG", "SET", "repl-diskless-sync", "no"])
-            try move.expect("redis://\(again.address)", "--check", saying: ["50 keys and 1 function libraries compared: 0 differences"])
+            try move.expect("redis://\(again.address)", "--check", saying: ["51 keys and 1 function libraries compared: 0 differences"])
         }
     }
 }

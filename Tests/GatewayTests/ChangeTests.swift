@@ -1,5 +1,6 @@
 import Commands
 import Gateway
+import Replica
 import Rows
 import ShardState
 import Testing
@@ -76,6 +77,38 @@ import Testing
         #expect(try client.received() == invalidated("a"))
         client.service.answer()
         #expect(try client.received() == "_\r\n" + invalidated("a"))
+    }
+
+    @Test func onlyTheInvalidationOfAWrittenKeyWaitsForTheReply() throws {
+        let client = try tracker()
+        _ = try client.ask("MGET", "a", "b")
+        client.service.answersAtOnce = false
+        try client.send(request("SET", "a", "1"))
+        for key in ["a", "b"] { client.gateway.changed(change(key, .string("set"))) }
+        #expect(try client.received() == invalidated("b"))
+        client.service.answer()
+        #expect(try client.received() == "+OK\r\n" + invalidated("a"))
+    }
+
+    @Test func aScriptTracksWhatItHasReadAndHidesItsOwnChanges() throws {
+        let client = try tracker("NOLOOP")
+        client.service.answersAtOnce = false
+        let script = "redis.call('get', 'a') redis.call('get', 'b') redis.call('get', 'c') redis.call('set', 'c', 1) return 1"
+        try client.send(request("EVAL", script, "1", "declared"))
+        guard case .command(.mutation(.procedure(let sent)))? = client.service.requests.last else {
+            Issue.record("no procedure was sent")
+            return
+        }
+
+        let effects = try ScriptShard().run(sent).transaction
+        client.gateway.changed(change("a", .string("set")))
+        client.gateway.changed(KeyChanges(change("c").changes, cause: KeyChanges.Cause(Mutation.transaction(effects))))
+        #expect(try client.received() == "")
+        client.service.replies = [.outcome(.value(effects.reply))]
+        client.service.answer()
+        #expect(try client.received() == ":1\r\n" + invalidated("a"))
+        for key in ["declared", "a", "b", "c"] { client.gateway.changed(change(key, .string("set"))) }
+        #expect(try client.received() == invalidated("b") + invalidated("c"))
     }
 
     @Test func keysMakeRoomWhereFewerAreRemembered() throws {

@@ -41,6 +41,7 @@ import Testing
     func aProcedureIsReadAsItWasWritten(position: Procedure.Position?) throws {
         let sources = [Procedure.Source(hash: bytes("hash"), text: bytes("text"))]
         var procedure = Procedure(requests: [["EVALSHA_RO", "hash", "0"].map(bytes)], sources: sources, keys: [], position: position)
+        if position != .first { procedure.tracker = 77 }
         if position == nil { procedure = procedure.withSourcesInRequests }
         #expect(procedure.requests[0].prefix(2) == (position == nil ? ["EVAL_RO", "text"] : ["EVALSHA_RO", "hash"]).map(bytes)[...])
         for sent in [procedure] + (position == nil ? [] : [procedure.firstAttempt]) {

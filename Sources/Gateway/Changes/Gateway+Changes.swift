@@ -1,6 +1,7 @@
 import Commands
 import Replica
 package import Rows
+import Scripting
 import ShardState
 import Synchronization
 
@@ -19,9 +20,20 @@ extension Gateway {
                 clients.tracking.forgetKeys()
                 for client in clients.tracking.modes.keys.sorted() { clients.invalidate(nil, for: client) }
             }
-            let writer: UInt64? = changes.flatMap { clients.tracking.ownWrites.takeWriter(of: $0) }
-            clients.invalidate(changes?.changes.map(\.key) ?? [], by: writer)
+            guard let changes else { return }
+            let writer: UInt64? = clients.tracking.ownWrites.takeWriter(of: changes) ?? Self.scriptClient(of: changes, clients.tracking)
+            let keys: [Key] = changes.changes.map(\.key)
+            clients.tracking.recent.add(keys, by: writer)
+            clients.invalidate(keys, by: writer)
         }
+    }
+
+    /// The client with `NOLOOP` whose script has made the changes.
+    private static func scriptClient(of changes: KeyChanges, _ tracking: Tracking) -> UInt64? {
+        guard !tracking.writers.isEmpty, case .transaction(let effects)? = changes.cause.command as? Mutation, let reply = effects.reply,
+            let reads = try? ProcedureReply(bytes: reply).reads
+        else { return nil }
+        return tracking.writers[reads.tracker]
     }
 
     /// For a client with `NOLOOP`. Returns the key of a write of which it will not be told.
@@ -55,8 +67,8 @@ extension Gateway {
         }
     }
 
-    /// Remembers that the client reads these keys, if it wants invalidations for them. Call it before the read is sent.
-    func reads(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
+    /// Whether the client caches what this command reads. Nil stands for keys that are not known yet.
+    private func caches(_ keys: [Key]?, _ client: ClientState) -> Bool {
         guard var mode = client.tracking else { return false }
         let isWanted: Bool =
             switch mode.kind {
@@ -64,11 +76,30 @@ extension Gateway {
             case .optIn: mode.isNextCached == true
             case .optOut: mode.isNextCached != false
             // Only until the reply, which may come after the invalidation.
-            case .broadcast(let prefixes): keys.contains { key in prefixes.contains { key.starts(with: $0) } }
+            case .broadcast(let prefixes): keys?.contains { key in prefixes.contains { key.starts(with: $0) } } ?? true
             }
         mode.isNextCached = nil
         client.tracking = mode
-        guard isWanted else { return false }
+        return isWanted
+    }
+
+    /// Call it before a script is sent. Returns the mark for ``hasRead(_:since:_:)``; nil if the client does not cache what it reads.
+    func willRunScript(_ client: ClientState) -> UInt64? {
+        caches(nil, client) ? shared.clients.withLock { $0.tracking.recent.mark() } : nil
+    }
+
+    /// Tracks what a script has read. Returns the keys that have changed already.
+    func hasRead(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
+        withClients { clients in
+            let changed: [Key] = clients.tracking.hasRead(client.id, keys, since: mark)
+            clients.invalidate(clients.tracking.surplus(over: options.trackedKeysMax))
+            return changed
+        }
+    }
+
+    /// Remembers that the client reads these keys, if it wants invalidations for them. Call it before the read is sent.
+    func reads(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
+        guard caches(keys, client) else { return false }
         withClients { clients in
             clients.tracking.reads(client.id, keys)
             clients.invalidate(clients.tracking.surplus(over: options.trackedKeysMax))

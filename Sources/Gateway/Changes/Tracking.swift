@@ -22,6 +22,8 @@ struct Tracking {
         var isNextCached: Bool?
         /// `NOLOOP`
         var ignoresOwnWrites: Bool = false
+        /// Stands for the client in its scripts. It is random, since other nodes' clients have the same ids.
+        var tracker: UInt64 = 0
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
     }
@@ -34,13 +36,21 @@ struct Tracking {
     private var restrictions: [UInt64: User] = [:]
 
     var ownWrites: OwnWrites = OwnWrites()
+    var recent: RecentChanges = RecentChanges()
+    /// The clients with `NOLOOP`, by their trackers.
+    private(set) var writers: [UInt64: UInt64] = [:]
 
     var keyCount: Int { readers.count }
 
     /// Nil ends the client's tracking. Its keys go when they change next, or make room for others.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
+        if let earlier = modes[client] { writers[earlier.tracker] = nil }
+        if let mode, mode.ignoresOwnWrites { writers[mode.tracker] = client }
         modes[client] = mode
-        if modes.isEmpty { ownWrites = OwnWrites() }
+        if modes.isEmpty {
+            ownWrites = OwnWrites()
+            recent.stop()
+        }
         restrictions[client] = mode != nil && user?.mayUseAllKeys == false ? user : nil
         broadcasts[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
     }
@@ -48,6 +58,20 @@ struct Tracking {
     /// Call it before the read is sent, so that no change is missed.
     mutating func reads(_ client: UInt64, _ keys: [[UInt8]]) {
         for key in keys { readers[key, default: []].insert(client) }
+    }
+
+    /// Tracks what a script has read. Returns the keys that may have changed since the mark, and so are not tracked.
+    mutating func hasRead(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
+        var changed: [Key] = []
+        for key in keys {
+            if recent.mayHaveChanged(key, since: mark, for: client) {
+                changed.append(key)
+            } else if broadcasts[client] == nil {
+                reads(client, [key])
+            }
+        }
+        guard let prefixes = broadcasts[client] else { return changed }
+        return changed.filter { key in prefixes.contains { key.starts(with: $0) } }
     }
 
     /// The keys to evict from the table. They have to be invalidated. A `keysMax` of 0 allows any number, as in Redis.
@@ -88,5 +112,8 @@ struct Tracking {
         }
     }
 
-    mutating func forgetKeys() { (readers, ownWrites) = ([:], OwnWrites()) }
+    mutating func forgetKeys() {
+        (readers, ownWrites) = ([:], OwnWrites())
+        recent.forget()
+    }
 }

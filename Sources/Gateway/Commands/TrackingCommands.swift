@@ -112,7 +112,8 @@ enum TrackingCommands {
             throw RequestError(
                 "ERR You can't switch \(what) before disabling tracking for this client, and then re-enabling it with a different mode.")
         }
-        gateway.track(client, Tracking.Mode(kind: kind, redirect: redirect, ignoresOwnWrites: ignoresOwnWrites))
+        gateway.track(
+            client, Tracking.Mode(kind: kind, redirect: redirect, ignoresOwnWrites: ignoresOwnWrites, tracker: gateway.parser.random()))
         return .reply(.ok)
     }
 
@@ -121,8 +122,8 @@ enum TrackingCommands {
         var all = earlier
         for prefix in prefixes.isEmpty && earlier.isEmpty ? [[]] : prefixes where !all.contains(prefix) {
             if let other = all.first(where: { $0.starts(with: prefix) || prefix.starts(with: $0) }) {
-                let (one, two) = (String(decoding: prefix, as: UTF8.self), String(decoding: other, as: UTF8.self))
-                let which = earlier.contains(other) ? "an existing" : "another provided"
+                let (new, old) = (String(decoding: prefix, as: UTF8.self), String(decoding: other, as: UTF8.self))
+                let (one, two, which) = earlier.contains(other) ? (new, old, "an existing") : (old, new, "another provided")
                 throw RequestError(
                     "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")
             }

@@ -29,11 +29,11 @@ extension Gateway {
         case .message(let message, let clients): send(message, to: clients)
         case .invalidation(let keys, let id, let isRedirected):
             guard let handler = handlers[id], let client = handler.client else { return }
-            let forgotten = keys.map { Reply.array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null
+
             if client.version == .resp3 {
-                handler.push(.push([.text("invalidate"), forgotten]))
+                if isRedirected || handler.ring.firstTracked?.holds(keys) != true { handler.push(.invalidation(of: keys)) }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
-                handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), forgotten]))
+                handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .names(of: keys)]))
             }
         case .brokenRedirect(let target, let id):
             guard let handler = handlers[id], handler.client?.version == .resp3 else { return }
@@ -50,4 +50,11 @@ extension Gateway {
             if let bytes = written[version] { handler.push(bytes) }
         }
     }
+}
+
+extension Reply {
+    /// Nil means all keys.
+    static func invalidation(of keys: [Key]?) -> Reply { .push([.text("invalidate"), names(of: keys)]) }
+
+    fileprivate static func names(of keys: [Key]?) -> Reply { keys.map { .array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null }
 }
