@@ -1,6 +1,7 @@
 import Commands
 import Gateway
 import Replica
+import Routing
 import Rows
 import ShardState
 import Testing
