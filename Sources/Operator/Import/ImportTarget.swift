@@ -124,10 +124,11 @@ final class ImportTarget {
         }
     }
 
-    func forEachPageOfKeys(in database: Database, _ body: ([Bytes]) throws -> Void) throws {
+    func forEachPageOfKeys(in database: Database, type: String? = nil, _ body: ([Bytes]) throws -> Void) throws {
+        let options: [Bytes] = (["COUNT", "2000"] + (type.map { ["TYPE", $0] } ?? [])).map(Bytes.init(word:))
         var cursor: Bytes = Bytes(word: 0)
         repeat {
-            let reply: Reply = try ask([[Bytes(word: "SCAN"), cursor, Bytes(word: "COUNT"), Bytes(word: 2000)]], in: database)[0]
+            let reply: Reply = try ask([[Bytes(word: "SCAN"), cursor] + options], in: database)[0]
             guard reply.items.count == 2, let next = reply.items[0].bulk else {
                 throw ExitFailure.unavailable("SCAN is answered with \(reply). Run the command again to go on")
             }

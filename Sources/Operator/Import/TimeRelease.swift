@@ -4,6 +4,7 @@ import Rows
 import Sharding
 
 /// Moves the times of `HeldTimes` back. A script changes only a time that is still held, so applications may write meanwhile, and it may be repeated.
+/// Plain reads find the keys that need it, since they are far cheaper.
 struct TimeRelease {
     let target: ImportTarget
     let includesFields: Bool
@@ -17,16 +18,12 @@ struct TimeRelease {
         end
 
         """
-    /// With an argument, it returns the keys that have hashes.
     private static let keysScript: String =
         released + """
-            local hashes = {}
             for _, key in ipairs(KEYS) do
               local time = released(redis.call('PEXPIRETIME', key))
               if time then redis.call('PEXPIREAT', key, time) end
-              if ARGV[1] and redis.call('TYPE', key).ok == 'hash' then hashes[#hashes + 1] = key end
             end
-            return hashes
             """
     /// Takes a cursor, and returns the next one.
     private static let fieldsScript: String =
@@ -44,27 +41,52 @@ struct TimeRelease {
         var keyCount: Int = 0
         for (database, _) in try target.sizes() {
             try target.forEachPageOfKeys(in: database) { keys in
-                var cursors: [(key: Bytes, cursor: Bytes)] = try release(keys, in: database).map { ($0, Bytes(word: 0)) }
+                let times: [Reply] = try target.ask(keys.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)
+                try release(zip(keys, times).filter { Self.isHeld($0.1) }.map(\.0), in: database)
+                keyCount += keys.count
+                progress(keyCount)
+            }
+            guard includesFields else { continue }
+            try target.forEachPageOfKeys(in: database, type: "hash") { keys in
+                var cursors: [(key: Bytes, cursor: Bytes)] = try mayHoldFields(keys, in: database).map { ($0, Bytes(word: 0)) }
                 while !cursors.isEmpty {
                     let replies: [Reply] = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
                     cursors = zip(cursors, replies).map { ($0.key, $1.bulk ?? Bytes(word: 0)) }.filter { $0.cursor != Bytes(word: 0) }
                 }
-                keyCount += keys.count
                 progress(keyCount)
             }
         }
     }
 
-    /// Returns the hashes whose fields are left.
-    private func release(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
-        try run(Self.keysScript, in: database) {
+    /// After an error, the script has to look.
+    private static func isHeld(_ time: Reply) -> Bool { if case .integer(let time) = time { HeldTimes.range ~= time } else { true } }
+
+    /// Leaves out the hashes that fit one page and have no held field.
+    private func mayHoldFields(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
+        let options: [Bytes] = ["0", "COUNT", "200", "NOVALUES"].map(Bytes.init(word:))
+        let pages: [Reply] = try target.ask(keys.map { [Bytes(word: "HSCAN"), $0] + options }, in: database)
+        var (large, questions): ([Bytes], [[Bytes]]) = ([], [])
+        for (key, page) in zip(keys, pages) {
+            let fields: [Bytes] = page.items.last?.items.compactMap(\.bulk) ?? []
+            if page.items.first?.bulk != Bytes(word: 0) {
+                large.append(key)
+            } else if !fields.isEmpty {
+                questions.append([Bytes(word: "HPEXPIRETIME"), key, Bytes(word: "FIELDS"), Bytes(word: fields.count)] + fields)
+            }
+        }
+        let times: [Reply] = try target.ask(questions, in: database)
+        return large + zip(questions, times).filter { $0.1.errorText != nil || $0.1.items.contains(where: Self.isHeld) }.map { $0.0[1] }
+    }
+
+    private func release(_ keys: [Bytes], in database: Database) throws {
+        _ = try run(Self.keysScript, in: database) {
             Dictionary(grouping: keys) { target.cluster.ordinal(owning: database.stored($0)) }.values.flatMap { keys in
                 stride(from: 0, to: keys.count, by: Self.keysOfScript).map { start -> [Bytes] in
                     let some: ArraySlice<Bytes> = keys[start...].prefix(Self.keysOfScript)
-                    return [Bytes(word: some.count)] + some + (includesFields ? [Bytes(word: "fields")] : [])
+                    return [Bytes(word: some.count)] + some
                 }
             }
-        }.flatMap(\.items).compactMap(\.bulk)
+        }
     }
 
     /// The calls are made anew for each attempt, since the shards may have changed.
