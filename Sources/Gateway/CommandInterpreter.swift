@@ -19,6 +19,7 @@ final class CommandInterpreter {
         gateway.rate.add(at: client.lastRequestAt)
         // An unknown command must not count as the one before it.
         client.lastCommand = nil
+        if client.transaction == nil { client.tracking?.beginCommand() }
         do {
             guard let command = try command(arguments) else {
                 client.transaction?.isAborted = true

@@ -156,6 +156,7 @@ final class PipelineOrder {
     private static func finish(_ reply: ServiceReply, _ sequence: Int, _ handler: ClientHandler) {
         handler.flow.procedureCount -= 1
         guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
+            if case .failed = reply, let client = handler.client { handler.gateway.scriptHasFailed(client) }
             _ = handler.completesTransaction(sequence, with: nil)
             return handler.completed(sequence, reply, isQuery: false)
         }

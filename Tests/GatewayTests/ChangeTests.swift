@@ -25,6 +25,7 @@ import Testing
         }
         #expect(try client.ask("DEL", "a") == ":0\r\n" && told(of: set) && told(of: delete))
         #expect(try client.ask("SET", "a", "1") == "+OK\r\n" && !told(of: set) && told(of: set))
+        #expect(try client.ask("SET", "a", "2", "NX") == "_\r\n" && told(of: set))
     }
 
     private func tracker(_ options: String...) throws -> TestClient {
@@ -103,13 +104,26 @@ import Testing
 
         let effects = try ScriptShard().run(sent).transaction
         client.gateway.changed(change("a", .string("set")))
-        client.gateway.changed(KeyChanges(change("c").changes, cause: KeyChanges.Cause(Mutation.transaction(effects))))
+        let own = KeyChanges(change("a").changes + change("c").changes, cause: KeyChanges.Cause(Mutation.transaction(effects)))
+        client.gateway.changed(own)
         #expect(try client.received() == "")
         client.service.replies = [.outcome(.value(effects.reply))]
         client.service.answer()
         #expect(try client.received() == ":1\r\n" + invalidated("a"))
         for key in ["declared", "a", "b", "c"] { client.gateway.changed(change(key, .string("set"))) }
         #expect(try client.received() == invalidated("b") + invalidated("c"))
+        try client.send(request("EVAL", script, "0"))
+        client.service.replies = [.failed(.busy("for this test"))]
+        client.service.answer()
+        #expect(try client.received().hasPrefix(">2\r\n$10\r\ninvalidate\r\n_\r\n-BUSY"))
+    }
+
+    @Test func cachingConcernsOnlyTheNextCommand() throws {
+        let client = try tracker("OPTOUT")
+        for words in [["CLIENT", "CACHING", "NO"], ["PING"], ["GET", "a"]] { try client.send(request(words)) }
+        _ = try client.received()
+        client.gateway.changed(change("a", .del))
+        #expect(try client.received() == invalidated("a"))
     }
 
     @Test func keysMakeRoomWhereFewerAreRemembered() throws {

@@ -52,6 +52,14 @@ extension Gateway {
         }
     }
 
+    /// A script that has failed may have written, or may still do so. That must not count as a write of which the client knows.
+    func scriptHasFailed(_ client: ClientState) {
+        guard var mode = client.tracking, mode.ignoresOwnWrites else { return }
+        mode.tracker = parser.random()
+        track(client, mode)
+        withClients { $0.invalidate(nil, for: client.id) }
+    }
+
     func track(_ client: ClientState, _ mode: Tracking.Mode?) {
         withClients { $0.tracking.set(mode, for: client.id, of: client.user) }
         client.tracking = mode

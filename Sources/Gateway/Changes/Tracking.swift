@@ -20,12 +20,20 @@ struct Tracking {
         var redirect: UInt64?
         /// Set by `CLIENT CACHING`, for the next command.
         var isNextCached: Bool?
+        /// The next command has come.
+        var isCachingSpent: Bool = false
         /// `NOLOOP`
         var ignoresOwnWrites: Bool = false
         /// Stands for the client in its scripts. It is random, since other nodes' clients have the same ids.
         var tracker: UInt64 = 0
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
+
+        /// `CLIENT CACHING` concerns one command or transaction, also if that reads nothing.
+        mutating func beginCommand() {
+            if isCachingSpent { isNextCached = nil }
+            isCachingSpent = true
+        }
     }
 
     private var readers: [[UInt8]: Set<UInt64>] = [:]

@@ -22,7 +22,7 @@ enum TrackingCommands {
             let (word, needed) = isCached ? ("YES", "OPTIN") : ("NO", "OPTOUT")
             throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
         }
-        mode.isNextCached = isCached
+        (mode.isNextCached, mode.isCachingSpent) = (isCached, false)
         client.tracking = mode
         return .reply(.ok)
     }

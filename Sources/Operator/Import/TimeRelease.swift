@@ -10,6 +10,8 @@ struct TimeRelease {
     let includesFields: Bool
 
     private static let keysOfScript: Int = 250
+    /// A script's entry has a hash of each string that it uses.
+    private static let bytesOfScript: Int64 = 1 << 20
     private static let released: String = """
         local function released(time)
           if time >= \(HeldTimes.range.lowerBound) and time < \(HeldTimes.range.upperBound) then
@@ -79,14 +81,24 @@ struct TimeRelease {
     }
 
     private func release(_ keys: [Bytes], in database: Database) throws {
+        let lengths: [Reply] = try target.ask(keys.map { [Bytes(word: "STRLEN"), $0] }, in: database)
         _ = try run(Self.keysScript, in: database) {
-            Dictionary(grouping: keys) { target.cluster.ordinal(owning: database.stored($0)) }.values.flatMap { keys in
-                stride(from: 0, to: keys.count, by: Self.keysOfScript).map { start -> [Bytes] in
-                    let some: ArraySlice<Bytes> = keys[start...].prefix(Self.keysOfScript)
-                    return [Bytes(word: some.count)] + some
-                }
-            }
+            Dictionary(grouping: zip(keys, lengths)) { target.cluster.ordinal(owning: database.stored($0.0)) }.values
+                .flatMap(Self.batches).map { [Bytes(word: $0.count)] + $0 }
         }
+    }
+
+    private static func batches(of keys: [(Bytes, Reply)]) -> [[Bytes]] {
+        var (batches, byteCount): ([[Bytes]], Int64) = ([], 0)
+        for (key, length) in keys {
+            if batches.last.map({ $0.count >= keysOfScript || byteCount >= bytesOfScript }) ?? true {
+                batches.append([])
+                byteCount = 0
+            }
+            batches[batches.count - 1].append(key)
+            if case .integer(let length) = length { byteCount += length }
+        }
+        return batches
     }
 
     /// The calls are made anew for each attempt, since the shards may have changed.
