@@ -13,8 +13,6 @@ package struct KeyChanges: Hashable, Sendable {
 
         package init(_ command: (any Hashable & Sendable)? = nil) { self.command = command }
 
-        package var hash: Int? { command?.hashValue }
-
         package static func == (left: Cause, right: Cause) -> Bool { true }
         package func hash(into hasher: inout Hasher) {}
     }
