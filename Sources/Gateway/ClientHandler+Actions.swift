@@ -1,5 +1,4 @@
 import Commands
-
 import NIOCore
 import RESP
 import Replica

@@ -20,7 +20,6 @@ final class ServerInfo {
         let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)]
         let subscriberCount: Int
         let rate: Int
-
     }
 
     private let version: String

@@ -79,7 +79,7 @@ struct TransactionQueue {
         }
     }
 
-    /// For client-side caching. A script counts as a read of the keys that it declares.
+    /// For client-side caching of a transaction without scripts.
     func readKeys(of transaction: QueuedTransaction) -> [Key] {
         transaction.requests.flatMap { request in
             request.with { arguments -> [Key] in

@@ -60,7 +60,6 @@ package final class RunningNode: Sendable {
             encryption: access.encryption, fileText: configuration.text, requests: requests, manager: manager, log: log)
         do {
             runtime = try await .start(parts, clientsMax: clientsMax, users: users, awaitsUsers: isNew)
-
         } catch {
             storage.close()
             throw .unavailable("\(error)")

@@ -32,7 +32,7 @@ package struct SentinelChoice {
     package static let interval: TimeAmount = .milliseconds(100)
     /// Peers that fall silent within this time of each other were lost by the same cut.
     private static let cutTime: TimeAmount = .seconds(2)
-    private static let turnTime: TimeAmount = .seconds(2)
+    private static let rotationInterval: TimeAmount = .seconds(2)
 
     private var reachedAt: [NodeID: NIODeadline] = [:]
     /// The node has served, and has found no majority in so many calls since.
@@ -59,14 +59,14 @@ package struct SentinelChoice {
         return SentinelView(cluster: cluster.name, own: own, peers: peers, serves: serves, named: other ?? own)
     }
 
-    /// The majority is among the peers that this node does not reach. If there are more of them than it needs, some may be dead, so they take turns.
+    /// The majority is among the peers that this node does not reach. If there are more of them than it needs, some may be dead, so it names them round-robin.
     private func beyondCut(_ peers: [SentinelView.Peer], lostAt: NIODeadline, now: NIODeadline) -> NodeDescription? {
         let majority: Int = (peers.count + 1) / 2 + 1
         let silent: [NodeDescription] = peers.filter { !$0.isReached }.map(\.node)
         let recent: [NodeDescription] = silent.filter { reachedAt[$0.id].map { lostAt - $0 <= Self.cutTime } ?? false }
         let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
         guard !candidates.isEmpty else { return nil }
-        let turn: Int = Int((now - lostAt).nanoseconds / Self.turnTime.nanoseconds)
-        return candidates[turn % (max(candidates.count - majority, 0) + 1)]
+        let round: Int = Int((now - lostAt).nanoseconds / Self.rotationInterval.nanoseconds)
+        return candidates[round % (max(candidates.count - majority, 0) + 1)]
     }
 }

@@ -29,7 +29,6 @@ extension Gateway {
         case .message(let message, let clients): send(message, to: clients)
         case .invalidation(let keys, let id, let isRedirected):
             guard let handler = handlers[id], let client = handler.client else { return }
-
             if client.version == .resp3 {
                 if isRedirected || handler.ring.firstTracked?.holds(keys) != true { handler.push(.invalidation(of: keys)) }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {

@@ -53,7 +53,7 @@ final class CommandClock {
         let nanoseconds = (now - command.startedAt).nanoseconds
         times.add(nanoseconds: nanoseconds, command.kind, shard: command.shard)
         totals.add(nanoseconds: nanoseconds, command: command.ordinal)
-        // A blocked command has no work, and waits by its client's wish.
+        // A blocked command has no work. Its client has asked for the wait, so that is no latency.
         if slowLog.latencyMilliseconds > 0, command.work > 0, nanoseconds / 1_000_000 >= slowLog.latencyMilliseconds {
             let second: Int64 = Int64(wallClockMicroseconds() / 1_000_000)
             shared.latencyEvents.withLock { $0.add(second: second, milliseconds: nanoseconds / 1_000_000) }

@@ -74,6 +74,7 @@ package final class ClusterImport {
         return try server.snapshot(to: path) { progress.print("has received \(PeriodicLine.size($0))") }
     }
 
+    /// The import owns its writer, which keeps the reader's closure. No reader is used after the import has ended.
     private func reader(isHolding: Bool, isMerging: Bool) -> ImportReader {
         ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldTimes(isHolding: isHolding)) { [unowned self] in
             try refuse($0, $1)

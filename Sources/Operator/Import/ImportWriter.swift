@@ -232,7 +232,7 @@ final class ImportWriter {
         .configuration("the cluster no longer has what the import in \(folder.path) has written: begin anew with --flush")
     }
 
-    /// Throws if somebody else has deleted what was written.
+    /// Throws if another client has deleted a marker, as `FLUSHALL` does.
     func verifyMarkers() throws { try target.retrying { _ in try fence(Array(markers.keys)) } }
 
     func removeMarkers() throws {
