@@ -11,7 +11,7 @@ package enum Catalog {
 
     private static let keys: [any DataOperation] = [
         DeleteKeys(), Flush(), CopyKey(), RenameKey(), Expire(), GetAndExpire(), GetTimeToLive(), CountExisting(), GetType(), GetEncoding(),
-        EstimateSize(),
+        EstimateSize(), PutRow(),
     ]
 
     /// What hashes, sets and sorted sets have in common.

@@ -8,6 +8,8 @@ package struct ClientFlow {
         case mutation
         /// A script, or a transaction with scripts, in a pipeline that has nothing else.
         case procedure
+        /// A write of several shards, without scripts. The coordinator keeps the order of those that share a key.
+        case spanning
         /// Waits for all earlier commands, and all later ones wait for it.
         case alone
     }

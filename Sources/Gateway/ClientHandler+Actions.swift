@@ -40,7 +40,7 @@ extension ClientHandler {
             routed(sequence, to: shard)
         case .mutation(let mutation, let form):
             // A change of all shards takes several steps, which no command of this client may overtake.
-            guard let sequence = begin(action, mutation.isClusterWide ? .alone : .mutation, form, client) else { return }
+            guard let sequence = begin(action, mutation.isClusterWide ? .alone : kind(ofWrite: mutation.keys), form, client) else { return }
             if client.tracking != nil { ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
             let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
             let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] reply in
@@ -77,8 +77,9 @@ extension ClientHandler {
             }
         case .execute(let transaction): execute(transaction, action, client)
         case .procedure(let request):
-            guard let sequence = begin(action, kind(ofProcedureFor: request.keys.first), .value, client) else { return }
-            take(procedure(request, client), sequence, client)
+            let procedure: Procedure = procedure(request, client)
+            guard let sequence = begin(action, kind(of: procedure), .value, client) else { return }
+            take(procedure, sequence, client)
         case .loadLibraries(let sources, let policy, let answersName):
             // It is compiled first, so a write behind it would overtake it.
             guard let sequence = begin(action, .alone, .value, client) else { return }
@@ -111,8 +112,19 @@ extension ClientHandler {
         return true
     }
 
-    private func kind(ofProcedureFor key: Key?) -> ClientFlow.Kind {
-        flow.kind == .mutation && order.takesOthers && !order.holdsPublications && order.keepsOrder(key) ? .mutation : .procedure
+    private func kind(ofWrite keys: @autoclosure () -> CommandKeys) -> ClientFlow.Kind {
+        guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
+        return gateway.service.placement(of: all) == .severalShards ? .spanning : .mutation
+    }
+
+    private func kind(of procedure: Procedure) -> ClientFlow.Kind {
+        if gateway.service.shardCount > 1 {
+            guard !procedure.keys.isEmpty, gateway.service.placement(of: procedure.keys) != .severalShards,
+                gateway.localScripts.include(procedure)
+            else { return .alone }
+        }
+        let joinsWrites: Bool = flow.kind == .mutation && order.takesOthers && !order.holdsPublications
+        return joinsWrites && order.keepsOrder(procedure.keys.first) ? .mutation : .procedure
     }
 
     /// The sequence number of a command's reply; nil where the command must wait.
@@ -133,6 +145,7 @@ extension ClientHandler {
 
     private func appendSlot(_ kind: CommandKind, _ form: ReplyForm, _ client: ClientState, work: Int, shard: Int? = nil) -> Int {
         if work > 0 { gateway.admission.began(work, &share) }
+        order.lastSequence = ring.nextSequence
         let command = CommandUnderway(
             startedAt: takenAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: shard, work: work, request: copy.take())
         return ring.append(ReplyRing.Slot(form: form, version: client.version, answer: .waiting, isSilent: isSilent, command: command))
@@ -181,31 +194,23 @@ extension ClientHandler {
     private func execute(_ queued: QueuedTransaction, _ action: Action, _ client: ClientState) {
         guard let interpreter else { return }
         let parts = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
-        let writes = parts.contains { if case .command(.mutation, _) = $0 { true } else { false } }
+        let commands = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
+        let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
+        // Only a procedure lists the keys of several shards.
+        if queued.hasScripts || concernsAllShards && commands.contains(where: { $0.write == nil && $0.concernsAllKeys }) {
+            return run(queued, action, client)
+        }
+        let writes = commands.contains { $0.write != nil }
         let isPlain = !parts.contains(where: \.isDeferred)
         let watched = client.watched
-        let keys = (queued.key.map { [$0] } ?? []) + watched.map(\.key)
-        let isLogged = writes || isPlain && !queued.hasScripts && order.logsRead(of: keys)
-        let mustWait = !isPlain && (!writes || order.holdsPublications)
-        let kind = queued.hasScripts ? kind(ofProcedureFor: keys.first) : mustWait ? .alone : isLogged ? .mutation : .query
+        var keys: [Key] { queued.keys + watched.map(\.key) }
+        let isLogged = writes || isPlain && order.logsRead(of: keys)
+        let mustWait = concernsAllShards || !isPlain && (!writes || order.holdsPublications)
+        var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? kind(ofWrite: .several(keys)) : .query
+        // Transactions across shards are answered in any order, and so would be their messages.
+        if kind == .spanning, !isPlain { kind = .alone }
         guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }
         client.unwatch()
-
-        if queued.hasScripts, !queued.listsKeys || gateway.service.shardCount == 1 {
-            let version = UInt8(client.version.rawValue)
-            let own: [CopiedArguments?] = queued.requests.map { TransactionQueue.needsConnection($0) ? $0 : nil }
-            if own.contains(where: { $0 != nil }) { (connectionRequests, isGathering) = ((sequence, own), true) }
-            let procedure = Procedure(
-                watched: watched, requests: zip(queued.requests, own).map { $1 == nil ? $0.all : [Bytes("PING".utf8)] },
-                sources: queued.sources, database: client.database,
-                isTransaction: true, replyVersion: version, keys: keys, user: client.restrictedName)
-            return take(procedure, sequence, client)
-        }
-        let commands = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
-        // A split may have come since the commands were queued.
-        if gateway.service.shardCount > 1, queued.listsKeys || commands.contains(where: \.concernsAllKeys) {
-            return completed(sequence, .error(RequestError.allKeysInTransaction.text))
-        }
         // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
         if parts.contains(where: \.usesConnection) { isGathering = true }
         let transaction = Transaction(conditions: watched, commands: commands)
@@ -255,6 +260,22 @@ extension ClientHandler {
     }
 
     // MARK: - Scripts
+
+    /// Carries out a transaction as a procedure.
+    private func run(_ queued: QueuedTransaction, _ action: Action, _ client: ClientState) {
+        let own: [CopiedArguments?] = queued.requests.map { TransactionQueue.needsConnection($0) ? $0 : nil }
+        let keys: [Key] = queued.keys + client.watched.map(\.key)
+        let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
+        let procedure = Procedure(
+            watched: client.watched, requests: zip(queued.requests, own).map { $1 == nil ? $0.all : [Bytes("PING".utf8)] },
+            sources: queued.sources, database: client.database, isTransaction: true, replyVersion: UInt8(client.version.rawValue),
+            keys: isLocal ? queued.keys.prefix(1) + client.watched.map(\.key) : keys, user: client.restrictedName)
+        let listsKeys: Bool = gateway.service.shardCount > 1 && queued.concernsAllKeys
+        guard let sequence = begin(action, listsKeys ? .alone : kind(of: procedure), .transaction, client) else { return }
+        client.unwatch()
+        if own.contains(where: { $0 != nil }) { (connectionRequests, isGathering) = ((sequence, own), true) }
+        take(procedure, sequence, client)
+    }
 
     /// Returns true if the procedure was a transaction that has happened, and has requests that need the connection. They are carried out now.
     /// A `PING` has stood in for each. `reply` is in RESP.

@@ -41,6 +41,7 @@ package final class Gateway: LoopMember {
     /// Empty. It is kept so that a push allocates no queue.
     var sparePushes: [Push] = []
     package let scripts: ScriptRegistry
+    var localScripts: LocalScripts = LocalScripts()
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
     /// Called after a connection has closed. Nil until the gateway stops.
@@ -83,6 +84,7 @@ package final class Gateway: LoopMember {
     /// Has to be called at once when the service has got new shards.
     package func shardsChanged() {
         clock.shardCount = service.shardCount
+        localScripts.forget()
         scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
     }
 

@@ -26,6 +26,10 @@ final class PipelineOrder {
     private var procedures: [(procedure: Procedure, sequence: Int)] = []
     private var publications: Deque<(publication: Publication, sequence: Int)> = []
 
+    /// It has needed another shard, and runs again once all earlier commands are answered.
+    private var strayed: (procedure: Procedure, sequence: Int)?
+    /// That of the last command that has concerned a shard.
+    var lastSequence: Int = 0
     /// Those that are under way.
     private var loggedReadCount: Int = 0
     /// Of the replies to reads and procedures. A new connection may have 32 of them among its writes.
@@ -55,7 +59,7 @@ final class PipelineOrder {
         let keys = keys()
         // Without a table, a large answer would have to fit into a message, and could get lost.
         guard let first = keys.first, keepsOrder(first), service.hasTable(for: first) else { return false }
-        return service.refusal(ofTogether: keys) == nil
+        return service.placement(of: keys) == .oneShard
     }
 
     /// Below feature level 3, a procedure that meets a conflict is sent again behind later commands.
@@ -72,7 +76,7 @@ final class PipelineOrder {
     func willWrite() {
         var rest = exchange(&reads, with: [])[...]
         while let first = rest.first?.query.keys.all.first {
-            let group = rest.prefix(Self.readsOfEntryMax).prefix { service.refusal(ofTogether: [first] + $0.query.keys.all) == nil }
+            let group = rest.prefix(Self.readsOfEntryMax).prefix { service.placement(of: [first] + $0.query.keys.all) == .oneShard }
             // The map may have changed since the first read was taken. It then gets its error from the service.
             let sent = Array(group.isEmpty ? rest.prefix(1) : group)
             rest = rest.dropFirst(sent.count)
@@ -96,7 +100,7 @@ final class PipelineOrder {
             send(procedure, at: .amongCommands, sequence)
         } else if handler.flow.underway == 1, let (outcome, shard) = service.answerAtOnce(.mutation(.procedure(procedure))) {
             handler.routed(sequence, to: shard)
-            Self.finish(.outcome(outcome), sequence, handler)
+            Self.finish(.outcome(outcome), of: procedure, sequence, handler)
         } else {
             procedures.append((procedure, sequence))
         }
@@ -112,6 +116,10 @@ final class PipelineOrder {
     /// Call this when no further request can be taken at the moment.
     func release() {
         if !procedures.isEmpty { sendProcedures(besides: 0) }
+        if let (procedure, sequence) = strayed, handler.ring.isFirst(sequence) {
+            strayed = nil
+            send(.strayed(procedure), procedure, sequence)
+        }
         while let (publication, sequence) = publications.first, handler.ring.isFirst(sequence) {
             publications.removeFirst()
             handler.flow.completed()
@@ -142,15 +150,33 @@ final class PipelineOrder {
     }
 
     private func send(_ procedure: Procedure, at position: Procedure.Position?, _ sequence: Int) {
-        let (handler, gateway) = (handler, handler.gateway)
         var procedure = procedure
         procedure.position = position
+        send(.command(.mutation(.procedure(procedure))), procedure, sequence)
+    }
+
+    private func send(_ request: ServiceRequest, _ procedure: Procedure, _ sequence: Int) {
+        let (handler, gateway) = (handler, handler.gateway)
         gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
-        let shard = service.execute(.command(.mutation(.procedure(procedure)))) { reply in
+        let shard = service.execute(request) { reply in
             gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
-            Self.finish(reply, sequence, handler)
+            Self.finish(reply, of: procedure, sequence, handler)
         }
         handler.routed(sequence, to: shard)
+    }
+
+    private static func finish(_ reply: ServiceReply, of procedure: Procedure, _ sequence: Int, _ handler: ClientHandler) {
+        if handler.gateway.service.shardCount > 1, case .outcome = reply {
+            handler.gateway.localScripts.record(procedure, isLocal: reply != .strayed)
+        }
+        guard reply == .strayed else { return finish(reply, sequence, handler) }
+        guard handler.order.lastSequence == sequence else {
+            let text: String =
+                "the script has needed another shard for the first time, with later commands behind it: nothing happened, send it again"
+            return finish(.failed(.unavailable(text)), sequence, handler)
+        }
+        (handler.order.strayed, handler.flow.kind) = ((procedure, sequence), .alone)
+        handler.scheduleProcessing()
     }
 
     private static func finish(_ reply: ServiceReply, _ sequence: Int, _ handler: ClientHandler) {

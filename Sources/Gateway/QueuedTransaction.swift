@@ -31,9 +31,9 @@ struct QueuedTransaction {
     /// The approximate size of the commands that the requests stand for.
     var commandByteCount: Int = 0
     var hasWrites: Bool = false
-    var listsKeys: Bool = false
-    /// The keys of all commands lie in this key's shard.
-    private(set) var key: [UInt8]?
+    var concernsAllKeys: Bool = false
+
+    private(set) var keys: [Key] = []
     /// A command was refused, so `EXEC` carries nothing out.
     var isAborted = false
 
@@ -51,7 +51,7 @@ struct QueuedTransaction {
             requests.append(request)
             sentRequests.append(sent ?? request)
         }
-        key = key ?? keys.first
+        if !isAborted { self.keys += keys }
         byteCount += (sent ?? request).byteCount + 16
         if isScript { hasScripts = true }
     }

@@ -38,11 +38,12 @@ struct ReplyRing {
     private(set) var heldBytes = 0
 
     var isEmpty: Bool { count == 0 }
+    var nextSequence: Int { head + count }
 
     /// Takes the next slot and returns its sequence.
     mutating func append(_ slot: Slot) -> Int {
         if count == slots.count { grow() }
-        let sequence = head + count
+        let sequence = nextSequence
         slots[sequence & (slots.count - 1)] = slot
         count += 1
         if case .reply(let reply) = slot.answer { heldBytes += reply.byteCount }

@@ -7,9 +7,6 @@ import Scripting
 import ShardState
 
 extension RequestError {
-    static let allKeysInTransaction: RequestError = RequestError(
-        "CROSSSHARD a command for all keys can be part of a transaction only in a cluster of one shard")
-
     static func notInTransaction(_ command: String) -> RequestError {
         RequestError("ERR \(command.uppercased()) can't be part of a transaction")
     }
@@ -28,18 +25,20 @@ struct TransactionQueue {
                 try enqueueScript(arguments, reference)
             } else if case .callFunction? = command.scriptRole {
                 let keys = try FunctionCommands.keys(arguments, client, gateway)
-                try checkTogether(keys)
+                try checkOwned(keys)
                 client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
             } else {
                 let parsed = try parse(command, arguments)
-                if case .keyspace(let read, _, _)? = parsed, needsProcedure(read), gateway.service.shardCount == 1 {
-                    client.transaction?.listsKeys = true
+                if case .keyspace? = parsed { client.transaction?.concernsAllKeys = true }
+                if (parsed?.operation as? Flush) != nil { client.transaction?.concernsAllKeys = true }
+                if case .keyspace(let read, _, _)? = parsed, needsProcedure(read) {
+
                     client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
                 } else if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
-                    try checkTogether(keys)
+                    try checkOwned(keys)
                     client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
                 } else if case .command(let command, _) = try part(command, arguments, parsed) {
-                    try checkTogether(command.keys.all)
+                    try checkOwned(command.keys.all)
                     client.transaction?.append(CopiedArguments(arguments), keys: command.keys.all)
                     client.transaction?.commandByteCount += command.byteCount
                     if case .mutation = command { client.transaction?.hasWrites = true }
@@ -71,7 +70,7 @@ struct TransactionQueue {
     private func enqueueScript(_ arguments: Arguments, _ reference: Script.Reference) throws(RequestError) {
         do throws(RequestError) {
             let request = try ScriptCommands.request(arguments, reference, client, gateway)
-            try checkTogether(request.keys)
+            try checkOwned(request.keys)
             client.transaction?.append(request, sentAs: CopiedArguments(arguments))
         } catch {
             guard error == .noScript else { throw error }
@@ -129,7 +128,7 @@ struct TransactionQueue {
         case .keyspace(.count, .first, let form)?: return .command(.query(.count), form)
         case .keyspace(.count, let database, _)?:
             return .command(.query(.databaseSizes), .integers { $0.count == Database.count ? .number($0[Int(database.number)]) : nil })
-        case _?: throw .allKeysInTransaction
+        case _?: throw .notInTransaction(command.name)
         case nil:
             do { return try command.prepare?(arguments, client, gateway) ?? .other(CopiedArguments(arguments)) } catch {
                 throw RequestError(thrown: error)
@@ -137,10 +136,7 @@ struct TransactionQueue {
         }
     }
 
-    /// All commands of a transaction concern one shard.
-    private func checkTogether(_ keys: [[UInt8]]) throws(RequestError) {
-        if keys.isEmpty, gateway.service.shardCount > 1 { throw .allKeysInTransaction }
-        let failure = gateway.service.refusal(ofTogether: (client.transaction?.key).map { [$0] + keys } ?? keys)
-        if let failure { throw RequestError(failure.errorText) }
+    private func checkOwned(_ keys: [[UInt8]]) throws(RequestError) {
+        if case .unowned(let failure) = gateway.service.placement(of: keys) { throw RequestError(failure.errorText) }
     }
 }

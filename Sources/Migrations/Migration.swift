@@ -19,6 +19,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 7, name: "V0007_databases", release: "0.2.0", sql: PackageResources.V0007_databases_sql),
         Migration(number: 8, name: "V0008_operation_names", release: "0.3.0", sql: PackageResources.V0008_operation_names_sql),
         Migration(number: 9, name: "V0009_step", release: "0.3.0", sql: PackageResources.V0009_step_sql),
+        Migration(number: 10, name: "V0010_two_phase", release: "0.3.0", sql: PackageResources.V0010_two_phase_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),
@@ -36,5 +37,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 13, name: "V0013_absent_keys", release: "0.3.0", sql: PackageResources.V0013_absent_keys_sql),
         Migration(
             number: 14, name: "V0014_long_commands_and_values", release: "0.3.0", sql: PackageResources.V0014_long_commands_and_values_sql),
+        Migration(number: 15, name: "V0015_transaction_parts", release: "0.3.0", sql: PackageResources.V0015_transaction_parts_sql),
     ]
 }

@@ -13,7 +13,7 @@ extension ClusterStatus {
         }
         table.append([["peers"]] + nodes.map { $0.status?.peers.map(text) ?? [""] })
         let unreachable = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
-        let lines = [mapLine, upgrade].compactMap(\.self) + findingsOfChanges.map { "\($0.text) \($0.advice)" }
+        let lines = [mapLine, upgrade].compactMap(\.self) + (findingsOfChanges + findingsOfTransactions).map { "\($0.text) \($0.advice)" }
         return table.text() + (lines + withMap.disputes + unreachable + withMap.olderCopies).map { PrintableText.line($0) + "\n" }.joined()
     }
 

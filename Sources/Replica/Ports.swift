@@ -212,6 +212,18 @@ package struct TableHash: Hashable, Sendable {
     }
 }
 
+/// How a table's parts of transactions across shards have changed.
+package struct PartChanges: Sendable {
+    /// Nil for a part that is gone.
+    let parts: [TransactionID: OpenTransaction?]
+    /// All others are gone.
+    let isComplete: Bool
+
+    package init(_ parts: [TransactionID: OpenTransaction?]) { (self.parts, isComplete) = (parts, false) }
+
+    package init(all: [OpenTransaction]) { (parts, isComplete) = (Dictionary(uniqueKeysWithValues: all.map { ($0.id, $0) }), true) }
+}
+
 package enum StorageEvent: Sendable {
     case ledgerCommitted(SyncReceipt)
     case ledgerEntries(LedgerRead, LogRows)
@@ -231,6 +243,8 @@ package enum StorageEvent: Sendable {
     case answeredLate(AppliedCommand)
     /// Whether the table has deferred commands, and room for their next step. It comes at each change.
     case wantsStep(Bool)
+    /// It comes before the answers to later reads.
+    case parts(PartChanges)
     case expiry(TableExpiry)
     case jobDone
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.

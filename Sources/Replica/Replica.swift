@@ -369,6 +369,7 @@ final class Replica {
         case .wantsStep(let isWanted):
             steps.isWanted = isWanted
             timing.requestIteration()
+        case .parts: retryLocked()
         case .hashed, .rowsHashed, .tableDurable, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused, .jobDone: break
         }
     }

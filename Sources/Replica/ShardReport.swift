@@ -51,9 +51,13 @@ package struct ShardReport: Hashable, Sendable {
     package let alpha: Int
     /// Keys that a leader sends to other shards.
     package let keyMoves: [KeyMoveProgress]
+    package let transactions: [OverdueTransaction]
 
-    init(_ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress], at now: Instant) {
-        self.keyMoves = keyMoves
+    init(
+        _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
+        _ transactions: [OverdueTransaction], at now: Instant
+    ) {
+        (self.keyMoves, self.transactions) = (keyMoves, transactions)
         replica.updateLease()
         let group = replica.group
         role =

@@ -34,7 +34,12 @@ package final class ShardServer: CommandExecutor {
     private var claim: RangeClaim?
     private let snapshots: SnapshotExchange
     private let hashes: TableHashExchange
-    private var handovers: [(completion: () -> Void, deadline: Instant)] = []
+    private var handovers: Handovers = Handovers()
+    private lazy var transactions: TransactionRecovery = TransactionRecovery(
+        shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout
+    ) { [weak self] id in id == self?.settings.shard.id ? self : self?.shard(id) }
+    private lazy var keyLists: KeyListReads = KeyListReads(
+        transactions, read: { [unowned replica] in replica.read($0, for: $1) }, deliver: { [unowned self] in answer($0) })
 
     /// Called for elections, and for what the replica waits for.
     package var onNotice: (Notice) -> Void = { _ in }
@@ -42,7 +47,7 @@ package final class ShardServer: CommandExecutor {
     /// Called for the keys that this node's replica has changed, if `reportChanges` has asked for it. Nil if any key may have changed.
     package var onChanges: (KeyChanges?) -> Void = { _ in }
 
-    /// Finds the shards that get keys from this one.
+    /// Finds the shards that get keys from this one, and the other participants of its transactions.
     package var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
 
     /// Called for problems with tables and snapshots that an operator should know of.
@@ -79,7 +84,7 @@ package final class ShardServer: CommandExecutor {
         hashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
         self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
-        replica.onAnswer = { [unowned self] in if !watches.takes($0) { answer($0) } }
+        replica.onAnswer = { [unowned self] in if !watches.takes($0), !keyLists.takes($0) { answer($0) } }
         clients.onChanges = { [unowned self] in onChanges($0) }
         if let range = settings.firstRange {
             claim = RangeClaim(KeyBounds(range), isAwaited: settings.shard.source != nil, replica) { [unowned self] in
@@ -150,6 +155,8 @@ package final class ShardServer: CommandExecutor {
             }
             if SessionCommand.isProcedure(command) {
                 procedureQueue?.take(from: node, previous: previous, command)
+            } else if transactions.bars(command, keys: procedures?.awaitedKeys ?? [], ranges: senders.barredKeys) {
+                loopback.send(.refused(session: session, sequence: sequence, .busy), to: node)
             } else {
                 replica.propose(from: node, session: session, sequence: sequence, previous: previous, command: command)
             }
@@ -159,15 +166,17 @@ package final class ShardServer: CommandExecutor {
         case .query(let token, .read(let stop as StopAwaiting)):
             blockedClients?.leave(node, stop)
             loopback.send(.answer(token: token, .done), to: node)
-        case .query(let token, .modifiedSlots) where replica.status.level == .first:
+        case .query(let token, .modifiedSlots) where replica.status.level == .first,
+            .query(let token, .part) where replica.status.level == .first:
             // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
             loopback.send(.queryRefused(token: token, replica.notLeader), to: node)
+        case .query(let token, .part) where replica.status.level < .third: received(.query(token: token, .count), from: node)
         case .query(let token, let query):
             let id = QueryID(node: node, token: token)
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: id) }
-            replica.read(query, for: id)
+            if Command.query(query).concernsAllKeys { keyLists.begin(query, for: id) } else { replica.read(query, for: id) }
         case .outcome, .refused, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
@@ -191,6 +200,10 @@ package final class ShardServer: CommandExecutor {
         case .jobDone:
             procedures?.jobDone()
             carryOutRequests()
+        case .parts(let changes):
+            transactions.changed(changes)
+            keyLists.partsChanged()
+            procedures?.keysWereFreed()
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
@@ -223,6 +236,7 @@ package final class ShardServer: CommandExecutor {
         replica.proposals.throttle(senders.throttledKeys)
         blockedClients?.followLeader()
         claim?.tick()
+        transactions.tick(isLeader: replica.status.leads != nil)
         updateChangeReporting()
         for (command, completion) in levelGate.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
         snapshots.leads(replica.status.leads != nil)
@@ -231,7 +245,7 @@ package final class ShardServer: CommandExecutor {
         replica.endIteration()
         carryOutRequests()
         deliverLocal()
-        finishHandover()
+        while let done = handovers.takeFinished(isLeader: replica.status.leads != nil, at: timing.now) { done() }
         arm()
     }
 
@@ -263,7 +277,7 @@ package final class ShardServer: CommandExecutor {
             replica.status.deadline, replica.expiry.deadline(under: replica.status.leads), levelGate.deadline, clients.deadline,
             blockedClients?.deadline ?? .distantFuture,
             senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashes.deadline,
-            procedures?.deadline ?? .distantFuture, handovers.first?.deadline ?? .distantFuture)
+            procedures?.deadline ?? .distantFuture, handovers.deadline, transactions.deadline)
         timer.arm(at: deadline, timing)
     }
 
@@ -432,6 +446,7 @@ package final class ShardServer: CommandExecutor {
                 completion(.error("this node knows of no tables of \(name) that differ: look with decree status"))
             }
         case .giveKeys(let receiver): completion(giveKeys(to: receiver))
+        case .decide(let id, let commits): transactions.decide(id, commits: commits, completion: completion)
         }
         timing.requestIteration()
     }
@@ -459,15 +474,8 @@ package final class ShardServer: CommandExecutor {
     package func handOver(completion: @escaping () -> Void) {
         replica.step(.handoverWanted)
         carryOutRequests()
-        handovers.append((completion, timing.now + replica.group.settings.handoverTimeout))
+        handovers.add(until: timing.now + replica.group.settings.handoverTimeout, completion: completion)
         timing.requestIteration()
-    }
-
-    private func finishHandover() {
-        while let current = handovers.first, replica.status.leads == nil || timing.now >= current.deadline {
-            handovers.removeFirst()
-            current.completion()
-        }
     }
 
     // MARK: Status
@@ -475,7 +483,7 @@ package final class ShardServer: CommandExecutor {
     /// Identifies the group. It is the same on every member for as long as the group exists, and 0 before the group is bootstrapped.
     package var genesisChecksum: UInt64 { replica.group.genesisChecksum }
 
-    package var report: ShardReport { ShardReport(replica, snapshots, hashes, senders.progress, at: timing.now) }
+    package var report: ShardReport { ShardReport(replica, snapshots, hashes, senders.progress, transactions.overdue, at: timing.now) }
 
     package var expiredKeyCount: Int64 { replica.expiry.removedCount }
 

@@ -1,4 +1,5 @@
 package import Paxos
+package import ShardState
 
 /// An operator's request to one shard, with the names of shards and nodes resolved.
 package enum ShardTask: Hashable, Sendable {
@@ -8,6 +9,7 @@ package enum ShardTask: Hashable, Sendable {
     case trust(NodeID)
     case setMembers([NodeID])
     case giveKeys(to: ShardID)
+    case decide(TransactionID, commits: Bool)
 }
 
 package enum AdministrationReply: Hashable, Sendable {

@@ -104,7 +104,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         switch event {
         case .ledgerCommitted: commits
         case .applied: applied
-        case .ledgerEntries, .hashed, .rowsHashed, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
+        case .ledgerEntries, .hashed, .rowsHashed, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
             .expiry, .tableDurable, .roomChanged,
             .snapshotOffered,
             .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone:

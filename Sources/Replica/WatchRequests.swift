@@ -18,15 +18,13 @@ final class WatchRequests {
 
     func expect(_ keys: [[UInt8]], for id: QueryID) { reading[id, default: []].append(keys) }
 
-    /// Returns true if the answer is to a `WATCH` that needs the log. This type then delivers it later.
+    /// Returns true if the answer is to a `WATCH`. This type then delivers it, perhaps later.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         guard !reading.isEmpty else { return false }
         switch answer {
         case .read(let id, let outcome):
-            guard let keys = takeKeys(of: id), case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else {
-                return false
-            }
-            complete(found, of: keys, for: id)
+            guard let keys = takeKeys(of: id) else { return false }
+            if outcome == .failed(.locked) { readInLog(keys, for: id) } else { complete(outcome, of: keys, for: id) }
             return true
         case .readRefused(let id, _): _ = takeKeys(of: id)
         case .applied, .refused, .unlogged: break
@@ -40,7 +38,19 @@ final class WatchRequests {
         return keys
     }
 
-    private func complete(_ found: [Int64?], of keys: [[UInt8]], for id: QueryID) {
+    /// The keys may never be free when a read comes. In the log it waits only for the commands before it.
+    private func readInLog(_ keys: [[UInt8]], for id: QueryID) {
+        let read: Transaction = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: keys))])
+        execute(.mutation(.transaction(read))) { [self] reply in
+            guard case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first else {
+                return deliver(Self.answer(reply, to: id))
+            }
+            complete(first, of: keys, for: id)
+        }
+    }
+
+    private func complete(_ outcome: Outcome, of keys: [[UInt8]], for id: QueryID) {
+        guard case .integers(let found) = outcome, found.count == keys.count, found.contains(0) else { return deliver(.read(id, outcome)) }
         let absent = found.indices.filter { found[$0] == 0 }
         execute(.mutation(.watchAbsent(keys: absent.map { keys[$0] }))) { [deliver] reply in
             switch reply {
@@ -48,10 +58,16 @@ final class WatchRequests {
                 var versions = found
                 for (index, version) in zip(absent, given) { versions[index] = version }
                 deliver(.read(id, .integers(versions)))
-            case .outcome(let outcome): deliver(.read(id, outcome))
-            case .failed(.unavailable), .failed(.indeterminate): deliver(.readRefused(id, .notLeader(nil)))
-            case .failed: deliver(.readRefused(id, .busy))
+            default: deliver(Self.answer(reply, to: id))
             }
+        }
+    }
+
+    private static func answer(_ reply: ServiceReply, to id: QueryID) -> ReplicaAnswer {
+        switch reply {
+        case .outcome(let outcome): .read(id, outcome)
+        case .failed(.unavailable), .failed(.indeterminate): .readRefused(id, .notLeader(nil))
+        case .failed: .readRefused(id, .busy)
         }
     }
 }

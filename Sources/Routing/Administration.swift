@@ -1,5 +1,6 @@
 import Paxos
 package import Replica
+package import ShardState
 import Sharding
 
 /// A request of an operator to one shard's replica on this node. It uses the names of the cluster file.
@@ -20,6 +21,8 @@ package enum AdministrationRequest: Hashable, Sendable {
     case removeReplica(shard: String)
     /// Moves the keys of a shard from its source. Answered by `done` once they have moved, and by `progress` until then.
     case takeKeys(shard: String)
+    /// Commits or aborts a shard's part of a transaction whose other participants are lost; answered by `done`.
+    case decide(shard: String, TransactionID, commits: Bool)
     /// Concerns the whole node.
     case node(NodeRequest)
 }
@@ -61,6 +64,7 @@ extension Router {
         case .replace(let shard, let name): withNodes([name], completion) { administer(shard, .replace($0[0]), completion) }
         case .trust(let shard, let name): withNodes([name], completion) { administer(shard, .trust($0[0]), completion) }
         case .setMembers(let shard, let names): withNodes(names, completion) { administer(shard, .setMembers($0), completion) }
+        case .decide(let shard, let id, let commits): administer(shard, .decide(id, commits: commits), completion)
         case .takeKeys(let shard):
             withOrdinal(of: shard, completion) { ordinal in
                 let id = group(ordinal).id

@@ -7,20 +7,32 @@ import Sharding
 /// A shard whose sources serve its keys until the keys have moved (docs/protocol.md, "Moving keys"). This node does not know when that happens.
 final class ArrivingShard: CommandExecutor {
     private let own: () -> any CommandExecutor
+    /// The names of the shard itself, its source, and so on.
+    private let lineage: [String]
     private let route: KeyRoute
     /// For reads of this node's own replicas, which may be behind. If these asked the leader, a later local read could return older data.
     private let localRoute: KeyRoute
 
     /// `holders` are the shard itself, its source, that one's source, and so on. Commands for its keys have gone to `earlier` so far.
-    init(_ shard: ShardDescription, holders: [() -> any CommandExecutor], earlier: ArrivingShard?, timeMax: TimeSpan, clock: RouterClock) {
+    init(
+        _ shard: ShardDescription, lineage: [String], holders: [() -> any CommandExecutor], earlier: ArrivingShard?, timeMax: TimeSpan,
+        clock: RouterClock
+    ) {
         func makeRoute(isLocal: Bool) -> KeyRoute {
             KeyRoute(name: shard.name, firstKey: shard.keys.lower, isLocal: isLocal, timeMax: timeMax, clock: clock, holders: holders)
         }
-        own = holders[0]
+        (own, self.lineage) = (holders[0], lineage)
         route = makeRoute(isLocal: false)
         localRoute = makeRoute(isLocal: true)
         if let earlier { route.follow(earlier.route) }
     }
+
+    var hasArrived: Bool { route.hasArrived }
+
+    /// The name of the shard that was last known to serve the keys.
+    var holder: String { lineage[route.candidates.count - 1] }
+
+    func locate(completion: @escaping (ServiceReply) -> Void) { route.locate(completion: completion) }
 
     var featureLevel: UInt16 { min(own().featureLevel, route.server.featureLevel) }
     var hasTable: Bool { own().hasTable && route.server.hasTable }

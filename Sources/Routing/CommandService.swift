@@ -7,15 +7,15 @@ package import ShardState
 /// gateway's event loop.
 package protocol CommandService: AnyObject {
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
-    /// Commands whose keys lie in several shards are split if their operation is `SplitsByShard`.
+
     /// Returns the ordinal of the command's shard; nil if it concerns several or none.
     @discardableResult func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int?
     /// What `CommandExecutor.answerAtOnce` gives for the command's shard, and that shard's ordinal.
     func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
-    /// Why keys can't be used together in one atomic command; nil if they can.
-    func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure?
+    func placement(of keys: [Key]) -> KeyPlacement
+    var transactionCounts: TransactionCounts { get }
     /// A feature level that the shard of this key is known to have reached; 0 if this node knows none. Without a key, that of the first shard.
     func featureLevel(of key: [UInt8]?) -> UInt16
     /// `CommandExecutor.hasTable` for the shard of this key.
@@ -33,10 +33,24 @@ package protocol CommandService: AnyObject {
 
 extension CommandService {
     package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? { nil }
+    package var transactionCounts: TransactionCounts { TransactionCounts() }
+}
+
+package enum KeyPlacement: Hashable, Sendable {
+    case oneShard
+    case severalShards
+    case unowned(ServiceFailure)
+}
+
+extension ServiceReply {
+    /// A procedure has needed a key of another shard, and has done nothing. It is a `ProcedureReply` without notes.
+    package static let strayed: ServiceReply = .outcome(.value([0] + Procedure.strayedReply))
 }
 
 package enum ServiceRequest: Hashable, Sendable {
     case command(Command)
+    /// A procedure that has been answered `ServiceReply.strayed`.
+    case strayed(Procedure)
     /// Any read command, answered from this datacenter's own table with bounded staleness.
     case localQuery(Query)
     /// A page of `SCAN` over all shards. The cursor is opaque and starts at 0.

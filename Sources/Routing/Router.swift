@@ -1,7 +1,7 @@
 package import Commands
 package import Paxos
 package import Replica
-import Rows
+package import Rows
 package import ShardState
 package import Sharding
 
@@ -26,9 +26,9 @@ package protocol NodeDescriber: AnyObject {
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
 }
 
-/// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, the router splits the
-/// command where each part may stand alone (MGET, EXISTS, DEL), and refuses it otherwise (MSET). Confined to one thread, which is that of
-/// its executors.
+/// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, its `Coordinator`
+/// carries the command out. Below feature level 3 the router splits it where each part may stand alone (MGET, EXISTS, DEL), and refuses it
+/// otherwise (MSET). Confined to one thread, which is that of its executors.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
     /// In the order of `cluster.shards`. A shard that comes from a split is wrapped in an `ArrivingShard`.
@@ -43,6 +43,10 @@ package final class Router: CommandService {
     private var reportsChanges = false
     private let random: () -> UInt64
     private let describer: any NodeDescriber
+    /// Nil until `coordinate` is called.
+    private var coordinator: Coordinator?
+    /// A flush locks whole shards, one after the other. With more of them it is atomic only within each.
+    private static let flushedTogetherMax: Int = 64
 
     package init(
         cluster: ClusterDescription, shards: [any CommandExecutor], describer: any NodeDescriber, random: @escaping () -> UInt64,
@@ -73,8 +77,15 @@ package final class Router: CommandService {
     private func arriving(_ shard: ShardDescription, of next: ClusterDescription, earlier: ArrivingShard?) -> ArrivingShard {
         let lineage = sequence(first: shard) { shard in next.shards.first { $0.id == shard.source } }
         let holders: [() -> any CommandExecutor] = lineage.map { holder in { [unowned self] in known(holder.id) } }
-        return ArrivingShard(shard, holders: holders, earlier: earlier, timeMax: handOverMax, clock: clock)
+        return ArrivingShard(shard, lineage: lineage.map(\.name), holders: holders, earlier: earlier, timeMax: handOverMax, clock: clock)
     }
+
+    /// From now on commands may have keys in several shards.
+    package func coordinate(with port: any SpanningPort) { coordinator = Coordinator(self, port: port, clock: clock, identity: random()) }
+
+    package var transactionCounts: TransactionCounts { coordinator?.counts ?? TransactionCounts() }
+
+    func layout() -> ShardLayout { ShardLayout(cluster, shards: shards) }
 
     /// How long a command waits for keys that are being handed over.
     private var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
@@ -99,6 +110,8 @@ package final class Router: CommandService {
     @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
         switch request {
         case .command(let command): return route(command, isLocal: false, completion: completion)
+        case .strayed(let procedure):
+            coordinate(.mutation(.procedure(procedure)), completion) { completion(.failed(.strayedBelowLevel)) }
         case .localQuery(let query): return route(.query(query), isLocal: true, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
             let page = Query.scan(after: ScanCursor(rawValue: cursor).after, count: count, pattern: pattern, kind: kind, in: database)
@@ -111,14 +124,14 @@ package final class Router: CommandService {
         return nil
     }
 
-    package func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? {
-        guard let firstKey = keys.first else { return nil }
-        guard let first = cluster.ordinal(owning: firstKey) else { return noShard(firstKey) }
-        for key in keys.dropFirst() {
-            guard let ordinal = cluster.ordinal(owning: key) else { return noShard(key) }
-            if ordinal != first { return crossShard(firstKey, first, key, ordinal) }
+    package func placement(of keys: [Key]) -> KeyPlacement {
+        var (first, placement): (Int?, KeyPlacement) = (nil, .oneShard)
+        for key in keys {
+            guard let ordinal = cluster.ordinal(owning: key) else { return .unowned(noShard(key)) }
+            if ordinal != first ?? ordinal { placement = .severalShards }
+            first = ordinal
         }
-        return nil
+        return placement
     }
 
     package func featureLevel(of key: [UInt8]?) -> UInt16 {
@@ -132,7 +145,7 @@ package final class Router: CommandService {
         let key: Key? =
             switch command.keys {
             case .one(let key): key
-            case .several(let keys): keys.count == 1 || refusal(ofTogether: keys) == nil ? keys.first : nil
+            case .several(let keys): keys.count == 1 || placement(of: keys) == .oneShard ? keys.first : nil
             case .none: nil
             }
         guard let key, let ordinal = cluster.ordinal(owning: key) else { return nil }
@@ -178,14 +191,29 @@ package final class Router: CommandService {
         case .several(let keys): return route(command, keys: keys, isLocal: isLocal, completion: completion)
         case .none:
             if case .mutation(let mutation) = command, mutation.isClusterWide {
-                ClusterWideChange(mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: known, completion: completion)
-                    .begin()
+                change(mutation, completion: completion)
+            } else if shards.count > 1, command.flushesInTransaction {
+                coordinate(command, completion) { completion(.failed(.allKeysBelowLevel)) }
             } else {
                 // Keyless commands have requests of their own. One that still comes this way goes to the first shard.
                 execute(command, at: 0, isLocal: isLocal, completion: completion)
             }
         }
         return nil
+    }
+
+    private func change(_ mutation: Mutation, completion: @escaping (ServiceReply) -> Void) {
+        let inEachShard: () -> Void = { [self] in
+            ClusterWideChange(mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: known, completion: completion)
+                .begin()
+        }
+        guard mutation.isFlush, 2...Self.flushedTogetherMax ~= shards.count else { return inEachShard() }
+        coordinate(.mutation(mutation), completion, orBelowLevel: inEachShard)
+    }
+
+    private func coordinate(_ command: Command, _ completion: @escaping (ServiceReply) -> Void, orBelowLevel: @escaping () -> Void) {
+        guard let coordinator else { return orBelowLevel() }
+        coordinator.execute(command) { reply in if reply == .belowLevel { orBelowLevel() } else { completion(reply) } }
     }
 
     private func route(_ command: Command, keys: [[UInt8]], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) -> Int? {
@@ -198,16 +226,34 @@ package final class Router: CommandService {
             }
             ordinals.append(ordinal)
         }
-        guard let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) else {
+        if shards.count > 1, command.flushesInTransaction {
+            coordinate(command, completion) { completion(.failed(.allKeysBelowLevel)) }
+        } else if let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) {
+            span(command, keys, ordinals, other: other, isLocal: isLocal, completion: completion)
+        } else {
             execute(command, at: ordinals.first ?? 0, isLocal: isLocal, completion: completion)
             return ordinals.first
         }
-        if let split = SplitCommand(command, keys: keys, ordinals: ordinals) {
-            execute(split, isLocal: isLocal, completion: completion)
-        } else {
-            completion(.failed(crossShard(keys[0], ordinals[0], keys[other], ordinals[other])))
-        }
         return nil
+    }
+
+    /// The key at `other` lies in another shard than the first.
+    private func span(
+        _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void
+    ) {
+        let (cluster, executors): (ClusterDescription, [any CommandExecutor]) = (cluster, shards)
+        if let wait = SplitWait(command, ordinals: ordinals) { return wait.execute(at: executors, completion: completion) }
+        let split: () -> SplitCommand? = { SplitCommand(command, keys: keys, ordinals: ordinals) }
+        // `WATCH` need not begin for all keys at once. After `READONLY` each shard stands by itself.
+        let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
+        if isWatch || isLocal, let split = split() { return split.execute(at: executors, isLocal: isLocal, completion: completion) }
+        coordinate(command, completion) {
+            if let split = split() { return split.execute(at: executors, isLocal: false, completion: completion) }
+            let names: [String] = [0, other].map {
+                "\(KeyText.quoted(Database.name(of: keys[$0]))) is in \(cluster.shards[ordinals[$0]].name)"
+            }
+            completion(.failed(.crossShardBelowLevel(names.joined(separator: " and "))))
+        }
     }
 
     /// A shard leaves out the keys that it has handed over. So for a command on all its keys, this node has to know the shards that have received them.
@@ -229,48 +275,38 @@ package final class Router: CommandService {
     /// A shard refuses a script that uses any key which has moved. Another attempt helps only if the keys that the script names are among them.
     private func run(_ procedure: Procedure, at ordinal: Int, completion: @escaping (ServiceReply) -> Void) {
         let (executor, named) = (shards[ordinal], procedure.keys)
-        executor.execute(.mutation(.procedure(procedure)), isLocal: false) { [name = cluster.shards[ordinal].name] reply in
+        executor.execute(.mutation(.procedure(procedure)), isLocal: false) { reply in
             guard reply == .keysElsewhere else { return completion(reply) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
                 guard answer.transfers?.keepsApart(named) == true else { return completion(reply) }
-                completion(.failed(.crossShard("the script runs in the shard of its keys, \(name), and uses a key of another one")))
+                completion(.strayed)
             }
         }
     }
 
-    private func noShard(_ key: [UInt8]) -> ServiceFailure { .noShard(cluster.textForUnowned(Database.name(of: key))) }
+    private func noShard(_ key: [UInt8]) -> ServiceFailure { .noShard(key, in: cluster) }
+}
 
-    private func crossShard(_ one: [UInt8], _ oneOrdinal: Int, _ other: [UInt8], _ otherOrdinal: Int) -> ServiceFailure {
-        let former = "\(KeyText.quoted(Database.name(of: one))) is in \(cluster.shards[oneOrdinal].name)"
-        let latter = "\(KeyText.quoted(Database.name(of: other))) in \(cluster.shards[otherOrdinal].name)"
-        return .crossShard("an atomic command must stay within one shard, but \(former) and \(latter): send one command for each shard")
+extension Command {
+    fileprivate var flushesInTransaction: Bool { if case .mutation(.transaction) = self { concernsAllKeys } else { false } }
+}
+
+extension ServiceFailure {
+    static func noShard(_ key: Key, in cluster: ClusterDescription) -> ServiceFailure {
+        .noShard(cluster.textForUnowned(Database.name(of: key)))
     }
+
+    fileprivate static func crossShardBelowLevel(_ cause: String) -> ServiceFailure {
+        .crossShard("\(cause): an atomic command can use several shards once every node runs decree \(FeatureLevel.third.release) or newer")
+    }
+
+    fileprivate static let strayedBelowLevel: ServiceFailure = crossShardBelowLevel("the script uses a key of another shard")
+    fileprivate static let allKeysBelowLevel: ServiceFailure = crossShardBelowLevel("the transaction has a command for all keys")
 }
 
 /// Requests that concern several shards.
 extension Router {
     private typealias Completion = (ServiceReply) -> Void
-
-    /// Sends `count` requests, and passes their replies on in order once the last one has come.
-    private func gather(_ count: Int, send: (Int, @escaping Completion) -> Void, then: @escaping ([ServiceReply]) -> Void) {
-        var (replies, missing) = ([ServiceReply?](repeating: nil, count: count), count)
-        for index in 0..<count {
-            send(index) { reply in
-                guard replies[index] == nil else { return }
-                replies[index] = reply
-                missing -= 1
-                if missing == 0 { then(replies.compactMap { $0 }) }
-            }
-        }
-    }
-
-    private func execute(_ split: SplitCommand, isLocal: Bool, completion: @escaping Completion) {
-        gather(split.parts.count) { index, done in
-            shards[split.parts[index].ordinal].execute(split.parts[index].command, isLocal: isLocal, completion: done)
-        } then: {
-            completion(split.merged($0))
-        }
-    }
 
     /// Reads this datacenter's replicas.
     private func databaseSizes(completion: @escaping Completion) {

@@ -12,9 +12,12 @@ package final class ShardClients: ClientPort {
     private var forProcedures: ShardClient?
     /// A split holds up sessions that write its keys, and must not hold up itself. Nil before the first command of a split.
     private var forTransfers: ShardClient?
+    /// A split may hold up locks and prepares too. Decisions end locks, and nothing may hold them up. Each is nil before its first command.
+    private var forPrepares: ShardClient?
+    private var forDecisions: ShardClient?
     /// For the long polls of blocked clients. Nil before the first one.
     private var forLongPolls: ShardClient?
-    /// Those of the three that exist.
+    /// Those of them that exist.
     private var others: [ShardClient] = []
     private let make: (_ isLongPolling: Bool) -> ShardClient
     private let send: (ServiceMessage, NodeID) -> Void
@@ -41,6 +44,8 @@ package final class ShardClients: ClientPort {
             let client: ShardClient = client(&forTransfers)
             client.isKeptAlive = false
             client.write(.transfer(transfer), completion: completion)
+        case .mutation(.twoPhase(let step)):
+            (step.takesLocks ? client(&forPrepares) : client(&forDecisions)).write(.twoPhase(step), completion: completion)
         case .mutation(let mutation): main.write(mutation, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)

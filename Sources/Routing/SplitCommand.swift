@@ -13,20 +13,23 @@ struct SplitCommand {
         let positions: [Int]
     }
 
+    private enum Form { case values, versions, sum }
+
     let parts: [Part]
-    private let answersEachKey: Bool
+    private let form: Form
     let isMutation: Bool
     private let keyCount: Int
 
     /// Nil if the whole command has to be atomic. `ordinals` names the owning shard of each key.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
-        guard let operation = command.operation as? any SplitsByShard else { return nil }
+        let operation: (any SplitsByShard)? = command.operation as? any SplitsByShard
+        guard operation != nil || command == .query(.modifiedSlots(keys: keys)) else { return nil }
         func make(_ keys: [Key]) -> Command {
-            let part = type(of: operation).init(keys: keys)
+            guard let part = operation.map({ type(of: $0).init(keys: keys) }) else { return .query(.modifiedSlots(keys: keys)) }
             return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
                 ?? command
         }
-        answersEachKey = type(of: operation).answersEachKey
+        form = operation.map { type(of: $0).answersEachKey ? .values : .sum } ?? .versions
         isMutation = operation is any WriteOperation
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
@@ -35,18 +38,35 @@ struct SplitCommand {
         }
     }
 
-    /// Merges the answers of all parts, which come in the order of `parts`.
-    func merged(_ replies: [ServiceReply]) -> ServiceReply { answersEachKey ? mergedValues(replies) : mergedSum(replies) }
+    /// `shards` are by ordinal.
+    func execute(at shards: [any CommandExecutor], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        gather(parts.count) { index, done in
+            shards[parts[index].ordinal].execute(parts[index].command, isLocal: isLocal, completion: done)
+        } then: {
+            completion(merged($0))
+        }
+    }
 
-    private func mergedValues(_ replies: [ServiceReply]) -> ServiceReply {
-        var whole = [[UInt8]?](repeating: nil, count: keyCount)
+    /// Merges the answers of all parts, which come in the order of `parts`.
+    func merged(_ replies: [ServiceReply]) -> ServiceReply {
+        switch form {
+        case .values: mergedItems(replies, as: Outcome.values) { if case .values(let values) = $0 { values } else { nil } }
+        case .versions: mergedItems(replies, as: Outcome.integers) { if case .integers(let versions) = $0 { versions } else { nil } }
+        case .sum: mergedSum(replies)
+        }
+    }
+
+    private func mergedItems<Item>(_ replies: [ServiceReply], as outcome: ([Item?]) -> Outcome, _ items: (Outcome) -> [Item?]?)
+        -> ServiceReply
+    {
+        var whole = [Item?](repeating: nil, count: keyCount)
         for (part, reply) in zip(parts, replies) {
-            guard case .outcome(.values(let values)) = reply, values.count == part.positions.count else {
+            guard case .outcome(let own) = reply, let values = items(own), values.count == part.positions.count else {
                 return failure(reply, among: replies)
             }
             for (position, value) in zip(part.positions, values) { whole[position] = value }
         }
-        return .outcome(.values(whole))
+        return .outcome(outcome(whole))
     }
 
     private func mergedSum(_ replies: [ServiceReply]) -> ServiceReply {

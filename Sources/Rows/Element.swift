@@ -33,6 +33,9 @@ package struct ElementRange: Hashable, Sendable {
         self.init(from: prefix, to: end, isReversed: isReversed)
     }
 
+    /// Every element of a collection.
+    package static let all: ElementRange = ElementRange(from: [0], to: [255])
+
     package var isEmpty: Bool { !lower.precedes(upper) }
 
     /// The part of the range after `subkey`, in the range's direction.

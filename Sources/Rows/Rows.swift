@@ -33,6 +33,8 @@ package protocol ReadableRows {
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
     /// The number of the next collection that is made.
     var nextCollection: UInt64 { get }
+    /// False only if none of these keys has had a row with an id above `id`. Replicas may answer differently, so no write may ask.
+    func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool
 }
 
 /// The same rows, as the state machine changes them. A node keeps them in SQLite, and the reference table in memory.
@@ -72,6 +74,18 @@ extension Rows {
         if size > 0 { try removeEach(in: database) }
     }
 
+    /// Writes or removes an element, and keeps the collection's hash right. The caller has to write the collection's row.
+    package mutating func change(_ subkey: Bytes, to value: Bytes?, in collection: inout Collection) throws {
+        let old: Bytes? = try element(at: subkey, of: collection.id)
+        collection.hash &-= old.map { Element.checksum(subkey, $0) } ?? 0
+        if let value {
+            collection.hash &+= Element.checksum(subkey, value)
+            try putElement(value, at: subkey, of: collection.id)
+        } else if old != nil {
+            try removeElement(at: subkey, of: collection.id)
+        }
+    }
+
     mutating func removeEach(in database: Database) throws {
         var page = try keys(after: 0, limit: scanCountMax)
         while let last = page.last {
@@ -82,6 +96,8 @@ extension Rows {
 }
 
 extension ReadableRows {
+    package func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool { largestID > id }
+
     package func size(of database: Database) -> UInt64 {
         database == .first ? count &- UInt64(bitPattern: others.total) : UInt64(bitPattern: others[database])
     }

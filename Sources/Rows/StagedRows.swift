@@ -17,7 +17,8 @@ package struct StagedRows: Rows {
         self.time = time ?? base.time
     }
 
-    package let time: UInt64
+    /// A command across shards goes by the time of its key's shard.
+    package var time: UInt64
     /// All rows of `base` are gone.
     package var isCleared: Bool { changes.isCleared }
     package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedCount) }
@@ -103,6 +104,11 @@ package struct StagedRows: Rows {
         let page = isCleared ? [] : try base.keys(after: id, limit: limit)
         try self.limit?.spend(page.count)
         return page
+    }
+
+    /// Ascending by subkey. Nil for an element that is gone.
+    package func changedElements(of collection: UInt64) -> [(key: Bytes, value: Bytes?)] {
+        changes.elements[collection]?.entries.map { ($0.key, $0.value) } ?? []
     }
 
     package func isChanged(_ key: [UInt8]) -> Bool { changes.index(of: key) != nil }

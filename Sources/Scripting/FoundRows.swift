@@ -8,6 +8,8 @@ final class FoundRows: ReadableRows {
     private let source: any RowSource
     private var rows: [[UInt8]: FoundRow?] = [:]
     private var order: [[UInt8]] = []
+    /// Those that a flush has emptied. Nil stands for all.
+    private var hidden: Set<Database?> = []
 
     init(at time: UInt64, source: any RowSource) {
         self.time = time
@@ -27,7 +29,11 @@ final class FoundRows: ReadableRows {
         }
     }
 
+    /// Nil stands for all databases.
+    func hide(_ database: Database?) { hidden.insert(database) }
+
     private func row(of key: [UInt8]) throws -> FoundRow? {
+        if !hidden.isEmpty, hidden.contains(nil) || hidden.contains(Database(of: key)) { return nil }
         if let row = rows[key] { return row }
         try find([key])
         return rows[key] ?? nil

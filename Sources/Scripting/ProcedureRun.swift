@@ -12,9 +12,9 @@ import Synchronization
 /// Carries out one procedure on the rows that its shard has. What it changes stays here until the log has it.
 final class ProcedureRun {
     private let procedure: Procedure
-    private let time: UInt64
-    /// First those of the shard, then those that other shards may get from it.
-    private let keys: [KeyRange]
+    private var time: UInt64 { rows.time }
+    /// First those of the shard, then those that other shards may get from it. Nil for a run across shards.
+    private let keys: [KeyRange]?
     private let source: any RowSource
     let engine: ScriptEngine
     private let machine: ScriptMachine
@@ -44,6 +44,8 @@ final class ProcedureRun {
     private let killCount: Int
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
+    /// It has needed a key of another shard.
+    private var hasStrayed: Bool = false
 
     /// Without its key. The longest is a collection's row.
     private static let expectedRowBytesMax: Int = 512
@@ -55,9 +57,9 @@ final class ProcedureRun {
     /// Steps say little about the cost of some commands and instructions. So time counts as steps too.
     private static let nanosecondsOfStep: Int64 = 25
 
-    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange], rows: any RowSource, engine: ScriptEngine, machine: ScriptMachine) {
+    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange]?, rows: any RowSource, engine: ScriptEngine, machine: ScriptMachine) {
         self.procedure = procedure
-        self.time = time
+
         self.keys = keys
         source = rows
         self.engine = engine
@@ -74,7 +76,7 @@ final class ProcedureRun {
         do {
             try source.charge(Self.requestSteps)
             try found.find(procedure.keys)
-            guard try areUnchanged(procedure.watched) else {
+            guard try source.areUnchanged(procedure.watched) else {
                 return ended(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
             }
         } catch { return nil }
@@ -87,10 +89,15 @@ final class ProcedureRun {
             // A procedure that has come to its end is not stopped for its time.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
+            if hasStrayed {
+                return ProcedureResult(transaction: Self.effects(answering: Procedure.strayedReply), written: [], deletesAll: false)
+            }
             try? checkMemory(reply.readableBytes)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
         guard charge(0, after: engine.thread.now - startedAt) else { return nil }
+        // A script can answer with any error, and its node must not take that for a sign to run it again.
+        if reply.readableBytesView.elementsEqual(Procedure.strayedReply) { reply.setString(".", at: reply.writerIndex - 3) }
         let answer: ProcedureReply = ProcedureReply(
             publications: publications,
             reads: procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.lexicographicallyPrecedes($1) }) },
@@ -114,6 +121,14 @@ final class ProcedureRun {
         )
     }
 
+    /// The same for a run across shards.
+    func spanningResult() -> SpanningResult? {
+        guard let effects = result()?.transaction,
+            let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: found)
+        else { return nil }
+        return SpanningResult(outcome: .value(effects.reply), writes: writes)
+    }
+
     /// Returns false if the rows refuse further work.
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
         let due = max(steps, Int(elapsed.nanoseconds / Self.nanosecondsOfStep) - chargedSteps)
@@ -122,16 +137,11 @@ final class ProcedureRun {
     }
 
     private func ended(with reply: String) -> ProcedureResult {
-        let reply = ProcedureReply(reply: Array(reply.utf8)).bytes
-        return ProcedureResult(
-            transaction: Transaction(conditions: [], commands: [], reply: reply), written: [], deletesAll: false, isStopped: true)
+        ProcedureResult(transaction: Self.effects(answering: Bytes(reply.utf8)), written: [], deletesAll: false, isStopped: true)
     }
 
-    private func areUnchanged(_ watched: [WatchedKey]) throws -> Bool {
-        guard !watched.isEmpty else { return true }
-        guard case .integers(let versions) = try source.answer(.modifiedSlots(keys: watched.map(\.key))), versions.count == watched.count
-        else { throw RequestError.unavailable }
-        return zip(watched, versions).allSatisfy { $0.isUnchanged(UInt64(clamping: $1 ?? 0)) }
+    private static func effects(answering reply: Bytes) -> Transaction {
+        Transaction(conditions: [], commands: [], reply: ProcedureReply(reply: reply).bytes)
     }
 
     // MARK: - Requests
@@ -185,9 +195,9 @@ final class ProcedureRun {
     }
 
     private func outcome(of write: any WriteOperation) throws(RequestError) -> Outcome {
+        try begin(.mutation(.write(write)))
         let write = Redelivery.counted(in: write.anchored(at: time), atLevel: source.featureLevel)
         let command = Command.mutation(.write(write))
-        try check(command)
         if let computed = write as? any ComputedWrite { return try outcome(ofEffects: computed) }
         guard write.code.level <= source.featureLevel else {
             throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
@@ -222,7 +232,7 @@ final class ProcedureRun {
     }
 
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
-        try check(.query(query))
+        try begin(.query(query))
         if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
         if case .read(let read) = query, !read.isLinear { try reading { try source.charge(Self.costlyReadSteps) } }
         let outcome = try reading { try stateMachine.answer(query, from: rows, at: time) }
@@ -238,10 +248,12 @@ final class ProcedureRun {
         throw RequestError("ERR \(reason)")
     }
 
-    private func check(_ command: Command) throws(RequestError) {
+    private func begin(_ command: Command) throws(RequestError) {
+        guard let keys else { return rows.time = try reading { try source.time(for: command) } ?? time }
         let named = command.keys.all
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
         guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
+            hasStrayed = source.featureLevel >= FeatureLevel.third.rawValue
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }
@@ -256,7 +268,7 @@ final class ProcedureRun {
 
     /// Answers from the table, without what has been changed here.
     private func answerOfAll(_ query: Query) throws(RequestError) -> Outcome {
-        try check(.query(query))
+        try begin(.query(query))
         return try reading { try source.answer(query) }
     }
 
@@ -355,7 +367,7 @@ final class ProcedureRun {
 extension ProcedureRun: ScriptCaller {
     func shouldStop(after steps: Int) -> Bool {
         let elapsed = engine.thread.now - startedAt
-        guard stopReason == nil, !isUnavailable, charge(steps, after: elapsed) else { return true }
+        guard stopReason == nil, !isUnavailable, !hasStrayed, charge(steps, after: elapsed) else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
         } else if elapsed.nanoseconds > engine.timeMax.nanoseconds {

@@ -16,7 +16,28 @@ protocol RowSource {
     func answer(_ query: Query) throws -> Outcome
     /// Counts the procedure's own work. A step is about one instruction of Lua.
     func charge(_ steps: Int) throws
+    /// Nil if the procedure's own time holds for the command.
+    func time(for command: Command) throws -> UInt64?
 }
+
+extension RowSource {
+    func time(for command: Command) -> UInt64? { nil }
+
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
+        try elements(in: ElementRange(from: subkey, to: subkey + [0]), of: collection, limit: 1).first?.value
+    }
+
+    func areUnchanged(_ watched: [WatchedKey]) throws -> Bool {
+        guard !watched.isEmpty else { return true }
+        guard case .integers(let versions) = try answer(.modifiedSlots(keys: watched.map(\.key))), versions.count == watched.count else {
+            throw RowsUnavailable()
+        }
+        return zip(watched, versions).allSatisfy { $0.isUnchanged(UInt64(clamping: $1 ?? 0)) }
+    }
+}
+
+/// The rows can't be read now. Their owner knows why.
+struct RowsUnavailable: Error {}
 
 extension QuickRows: RowSource {
     var featureLevel: UInt16 { FeatureLevel.third.rawValue }
@@ -26,8 +47,6 @@ extension QuickRows: RowSource {
 
 /// The rows of the event loop, for a thread that waits for them.
 struct WaitedRows: RowSource, Sendable {
-    /// The leader can't read its table now, or does not lead any more.
-    private struct Unavailable: Error {}
 
     let thread: any ScriptThread
     let eventLoop: any EventLoop
@@ -38,15 +57,9 @@ struct WaitedRows: RowSource, Sendable {
         try wait { (rows, completion: @escaping ([FoundRow?]?) -> Void) in rows.find(keys, completion: completion) }
     }
 
-    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try elements(in: ElementRange(from: subkey, to: subkey + [0]), of: collection, limit: 1).first?.value
-    }
-
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        guard case .values(let found) = try answer(.elements(of: collection, range, limit: limit)) else { throw Unavailable() }
-        return stride(from: 0, to: found.count - found.count % 2, by: 2).map {
-            Element(subkey: found[$0] ?? [], value: found[$0 + 1] ?? [])
-        }
+        guard let found = [Element](try answer(.elements(of: collection, range, limit: limit))) else { throw RowsUnavailable() }
+        return found
     }
 
     func answer(_ query: Query) throws -> Outcome {
@@ -57,7 +70,7 @@ struct WaitedRows: RowSource, Sendable {
     func charge(_ steps: Int) {}
 
     private func wait<Value: Sendable>(_ ask: @escaping @Sendable (any ProcedureRows, @escaping (Value?) -> Void) -> Void) throws -> Value {
-        guard let value: Value = thread.wait(on: eventLoop, { ask(rows.value, $0) }) else { throw Unavailable() }
+        guard let value: Value = thread.wait(on: eventLoop, { ask(rows.value, $0) }) else { throw RowsUnavailable() }
         return value
     }
 }

@@ -25,7 +25,7 @@ package final class ScriptEngine: Sendable {
     let log: @Sendable (String) -> Void
     /// Compiles scripts and loads libraries.
     let thread: any ScriptThread
-    private let makeThread: @Sendable () -> any ScriptThread
+    let makeThread: @Sendable () -> any ScriptThread
     private let idleMachines: Mutex<[SharedMachine]> = Mutex([])
     private let commandPort: Mutex<any CommandPort>
     private let running = Atomic(0)
@@ -90,6 +90,24 @@ package final class ScriptEngine: Sendable {
             }
         }
     }
+
+    func run(_ command: Command, _ rows: NIOLoopBound<any SpanningRows>, on eventLoop: any EventLoop, _ thread: any ScriptThread)
+        -> EventLoopFuture<SpanningResult?>
+    {
+        thread.submit(for: eventLoop) { [self] in
+            let source: SpannedRows = SpannedRows(rows, on: eventLoop, thread: thread)
+            guard case .mutation(.procedure(let procedure)) = command else {
+                var run: SpanningRun = SpanningRun(source, valueBytesMax: parser.valueBytesMax)
+                return try? run.result(of: command)
+            }
+            running.add(1, ordering: .relaxed)
+            defer { running.subtract(1, ordering: .relaxed) }
+            return withMachine { ProcedureRun(procedure, at: 0, keys: nil, rows: source, engine: self, machine: $0).spanningResult() }
+        }
+    }
+
+    /// Runs the commands of one event loop whose keys lie in several shards.
+    package func spanningPort(on eventLoop: any EventLoop) -> any SpanningPort { SpanningThreads(self, on: eventLoop) }
 
     /// Carries out the procedures of one shard: the first one, which may still have the keys of the others.
     package func port(for shards: [ShardDescription], on eventLoop: any EventLoop) -> any ProcedurePort {

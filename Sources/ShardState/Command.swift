@@ -1,5 +1,5 @@
 package import Commands
-import Rows
+package import Rows
 
 /// What a client asks of one shard.
 package enum Command: Hashable, Sendable {
@@ -35,6 +35,36 @@ package enum Command: Hashable, Sendable {
     }
 
     package var write: AnyWrite? { if case .mutation(.write(let write)) = self { write } else { nil } }
+
+    /// The keys that it names. `keys` also has bounds that stand for patterns.
+    package var usedKeys: [Key] {
+        switch self {
+        case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
+            transaction.commands.flatMap(\.usedKeys) + transaction.conditions.map(\.key)
+        default: operation?.keyUses.map(\.key) ?? keys.all
+        }
+    }
+
+    /// A single command is a transaction of one. Nil for a procedure.
+    package var asTransaction: Transaction? {
+        switch self {
+        case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)): transaction
+        case .mutation(.procedure): nil
+        default: Transaction(conditions: [], commands: [self])
+        }
+    }
+
+    /// Its outcome, from those of the commands of `asTransaction`.
+    package func outcome(ofParts outcomes: [Outcome]) -> Outcome {
+        switch self {
+        case .query(.transaction), .mutation(.transaction): .transaction(outcomes)
+        default: outcomes.first ?? .done
+        }
+    }
+
+    package var watchedKeys: [WatchedKey] {
+        if case .mutation(.procedure(let procedure)) = self { procedure.watched } else { asTransaction?.conditions ?? [] }
+    }
 
     /// Whether its outcome or its effect concerns every key of a shard.
     package var concernsAllKeys: Bool {

@@ -62,8 +62,8 @@ struct Interpreter: Hashable, Sendable {
         case .removeExpired(let keys):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
         case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ (transfers.incoming?.slotsBefore ?? 0), in: rows)
-        // `StateMachine` has carried out the first three, and the owner of the table compares the hashes.
-        case .openSession, .keepSession, .step, .compareTables, .compareRows: return .done
+        // `StateMachine` has carried out the first four, and the owner of the table compares the hashes.
+        case .openSession, .keepSession, .step, .twoPhase, .compareTables, .compareRows: return .done
         }
     }
 
@@ -143,14 +143,14 @@ struct Interpreter: Hashable, Sendable {
         case .premises: return .done
         case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
         case .absentKeys: return .value(absentKeys.bytes)
-        // `StateMachine` answers that, except within a transaction.
-        case .deferredOutcomes: return .values([])
+        // `StateMachine` answers these, except within a transaction.
+        case .deferredOutcomes, .part: return .values([])
         }
     }
 
     private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> { Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel) }
 
-    private static func row(of key: Key, in rows: some ReadableRows) throws -> Outcome {
+    static func row(of key: Key, in rows: some ReadableRows) throws -> Outcome {
         let state = try rows.state(of: key)
         let value: Bytes? =
             switch try rows.content(of: key, state) {
@@ -181,6 +181,27 @@ struct Interpreter: Hashable, Sendable {
         let (outcome, changes) = try stage(transaction, slot: slot, over: rows, limit: limit)
         try changes?.commit(to: &rows, slot: slot)
         return outcome
+    }
+
+    /// Checks the conditions of a shard's part of a transaction across shards, and finds its results. It changes nothing.
+    func vote(on part: Transaction, of command: SessionCommand, slot: UInt64, over rows: some Rows) throws -> Vote {
+        guard try holds(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
+        guard try part.expected.allSatisfy({ try $0.holds(in: rows) }),
+            try part.premises.map({ try holds($0, part.expected, in: rows) }) ?? true
+        else { return .conflict }
+        if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
+        var copy: Interpreter = self
+        copy.followRules(of: command)
+        // Such a part can't fail, so its commit may take steps and bring the results.
+        let isShort: Bool = Self.hasShortAnswers(part, within: copy.answerBytesMax)
+        do {
+            let (outcome, _) = try copy.stage(
+                part, slot: slot, over: rows, limit: isShort ? command.workMax.map { WorkLimit(Int($0)) } : nil)
+            guard case .transaction(let outcomes?) = outcome else { return .refused(outcome) }
+            return .prepared(slot: slot, outcomes: outcomes)
+        } catch is TooMuchWork {
+            return .prepared(slot: slot, outcomes: nil)
+        }
     }
 
     /// Whether a transaction may go in steps, which can't be undone. Its answers then have to fit whatever the rows are.

@@ -10,6 +10,7 @@ package enum Mutation: Sendable {
     indirect case procedure(Procedure)
     case changeLibraries(LibraryChange)
     indirect case transfer(TransferCommand)
+    indirect case twoPhase(TwoPhaseCommand)
     /// Removes those of the keys that have expired. The leader proposes it, without a session. Without keys it only advances the log's time.
     case removeExpired(keys: [Key])
     /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
@@ -26,7 +27,7 @@ package enum Mutation: Sendable {
 
     package static func write(_ operation: some WriteOperation) -> Mutation { .write(operation.erased) }
 
-    /// The kinds that are no `OperationCode.kind`.
+    /// The kinds that are no `OperationCode.kind` and no `TwoPhaseCommand.Kind`.
     enum Kind: UInt8 {
         case openSession = 7
         case keepSession = 8
@@ -50,6 +51,7 @@ package enum Mutation: Sendable {
         case .procedure: Kind.procedure.rawValue
         case .changeLibraries: Kind.changeLibraries.rawValue
         case .transfer: Kind.transfer.rawValue
+        case .twoPhase(let step): step.kind.rawValue
         case .removeExpired: Kind.removeExpired.rawValue
         case .watchAbsent: Kind.watchAbsent.rawValue
         case .step: Kind.step.rawValue
@@ -69,7 +71,7 @@ package enum Mutation: Sendable {
         case .openSession, .keepSession, .compareTables: 1
         case .procedure(let procedure): procedure.position == nil ? 2 : 3
         case .changeLibraries, .removeExpired, .compareRows: 2
-        case .watchAbsent, .step: 3
+        case .watchAbsent, .step, .twoPhase: 3
         }
     }
 
@@ -77,6 +79,7 @@ package enum Mutation: Sendable {
         switch self {
         case .write(let write): write.routedKeys
         case .transaction(let transaction): transaction.keys
+        case .twoPhase(let step): step.keys
         case .procedure(let procedure): procedure.keys.isEmpty ? .none : .several(procedure.keys)
         case .removeExpired(let keys), .watchAbsent(let keys): .several(keys)
         case .changeLibraries, .transfer, .step, .openSession, .keepSession, .compareTables, .compareRows: .none
@@ -88,6 +91,7 @@ package enum Mutation: Sendable {
         switch self {
         case .write(let write): write.firstKey
         case .transaction(let transaction): transaction.firstWrittenKey
+        case .twoPhase(let step): step.firstKey
         case .procedure(let procedure): procedure.keys.first ?? []
         case .removeExpired(let keys): keys.first ?? []
         case .changeLibraries, .transfer, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: []
@@ -102,6 +106,7 @@ package enum Mutation: Sendable {
         switch self {
         case .write(let write): !write.operation.onlyRemoves
         case .transaction(let transaction): !transaction.isReadOnly
+        case .twoPhase(let step): step.needsRoom
         case .procedure, .changeLibraries, .transfer(.put): true
         case .transfer, .removeExpired, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: false
         }
@@ -123,7 +128,8 @@ package enum Mutation: Sendable {
             return last.map { Mutation.write($0).events(of: key, isRemoved: isRemoved) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
         // Keys that move to another shard stay as they are for clients. The others change no keys.
-        case .transfer, .procedure, .changeLibraries, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows:
+        case .transfer, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .openSession, .keepSession, .compareTables,
+            .compareRows:
             return []
         }
     }
@@ -136,6 +142,7 @@ package enum Mutation: Sendable {
         case .procedure(let procedure): procedure.byteCount
         case .changeLibraries(let change): change.byteCount
         case .transfer(let command): command.byteCount
+        case .twoPhase(let step): step.byteCount
         case .removeExpired(let keys), .watchAbsent(let keys): keys.reduce(13) { $0 + $1.count + 3 }
         case .openSession, .keepSession, .compareTables, .compareRows, .step: 16
         }
@@ -149,6 +156,7 @@ package enum Mutation: Sendable {
         case .procedure(let procedure): procedure.write(to: &writer)
         case .changeLibraries(let change): change.write(to: &writer)
         case .transfer(let command): command.write(to: &writer)
+        case .twoPhase(let step): step.write(to: &writer)
         case .removeExpired(let keys):
             writer.writeVarint(UInt64(keys.count))
             for key in keys.dropFirst() { writer.write(counted: key) }
@@ -165,8 +173,11 @@ package enum Mutation: Sendable {
     init(kind: UInt8, firstKey: Key, restFrom reader: inout ByteReader) throws(CodingError) {
         switch Kind(rawValue: kind) {
         case nil, .collection:
-            self = .write(try Self.write(kind: kind, firstKey: firstKey, restFrom: &reader))
-            return
+            guard let kind = TwoPhaseCommand.Kind(rawValue: kind) else {
+                self = .write(try Self.write(kind: kind, firstKey: firstKey, restFrom: &reader))
+                return
+            }
+            self = .twoPhase(try TwoPhaseCommand(kind, from: &reader))
         case .transaction: self = .transaction(try Transaction(from: &reader))
         case .procedure: self = .procedure(try Procedure(from: &reader))
         case .changeLibraries: self = .changeLibraries(try LibraryChange(from: &reader))
@@ -203,6 +214,7 @@ extension Mutation: Hashable {
         case (.procedure(let left), .procedure(let right)): left == right
         case (.changeLibraries(let left), .changeLibraries(let right)): left == right
         case (.transfer(let left), .transfer(let right)): left == right
+        case (.twoPhase(let left), .twoPhase(let right)): left == right
         case (.removeExpired(let left), .removeExpired(let right)), (.watchAbsent(let left), .watchAbsent(let right)): left == right
         case (.openSession(let left), .openSession(let right)): left == right
         case (.compareTables(let a, let b), .compareTables(let c, let d)), (.compareRows(let a, let b), .compareRows(let c, let d)):

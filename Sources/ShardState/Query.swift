@@ -42,6 +42,8 @@ package enum Query: ByteForm, Sendable {
 
     /// For each command the byte form of its outcome, which is `deferred` until it has finished. Nil if the shard knows nothing of it.
     case deferredOutcomes([CommandID])
+    /// A read of a transaction across shards.
+    indirect case part(PartRead)
 
     package static let version: UInt8 = 1
 
@@ -73,6 +75,7 @@ package enum Query: ByteForm, Sendable {
         case keySet = 30
         case absentKeys = 33
         case deferredOutcomes = 34
+        case part = 35
     }
 
     private var kind: UInt8 {
@@ -95,6 +98,7 @@ package enum Query: ByteForm, Sendable {
         case .keySet: kind = .keySet
         case .absentKeys: kind = .absentKeys
         case .deferredOutcomes: kind = .deferredOutcomes
+        case .part: kind = .part
         }
         return kind.rawValue
     }
@@ -103,7 +107,7 @@ package enum Query: ByteForm, Sendable {
     /// own table, in order with the changes that the table reports.
     package var isOfClient: Bool {
         switch self {
-        case .get, .count, .randomKey, .scan(_, _, _, _, _?): true
+        case .get, .count, .randomKey, .scan(_, _, _, _, _?), .part: true
         case .read(let read): !(read is AwaitElements)
         case .transaction(let transaction):
             transaction.commands.allSatisfy { if case .query(let part) = $0 { part.isOfClient } else { false } }
@@ -125,7 +129,7 @@ package enum Query: ByteForm, Sendable {
         case .modifiedSlots(let keys), .rows(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
         case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .premises, .keySet, .absentKeys,
-            .deferredOutcomes:
+            .deferredOutcomes, .part:
             .none
         }
     }
@@ -140,6 +144,7 @@ package enum Query: ByteForm, Sendable {
         case .elements(_, let range, _): range.lower.count + range.upper.count + 30
         case .premises: Premises.byteCountMax + 2
         case .deferredOutcomes(let ids): 16 * ids.count + 5
+        case .part(let read): read.byteCount
         case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys: 11
         }
     }
@@ -174,6 +179,7 @@ package enum Query: ByteForm, Sendable {
             writer.write(flag: range.isReversed)
             writer.write(Int64(limit))
         case .premises(let premises): premises.write(to: &writer)
+        case .part(let read): read.write(to: &writer)
         case .deferredOutcomes(let ids):
             writer.write(list: ids) { writer, id in
                 writer.write(id.session.rawValue)
@@ -183,7 +189,9 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
-    static func isTransaction(_ bytes: Bytes) -> Bool { bytes.starts(with: [version, Kind.transaction.rawValue]) }
+    static func hasTransaction(_ bytes: Bytes) -> Bool {
+        [Kind.transaction, .part].contains { bytes.starts(with: [version, $0.rawValue]) }
+    }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
         let version = try reader.read(UInt8.self)
@@ -230,6 +238,7 @@ package enum Query: ByteForm, Sendable {
             self = .elements(of: collection, range, limit: limit)
         case .premises: self = .premises(try Premises(from: &reader))
         case .keySet: self = .keySet
+        case .part: self = .part(try PartRead(from: &reader))
         case .absentKeys: self = .absentKeys
         case .deferredOutcomes:
             self = .deferredOutcomes(
@@ -255,6 +264,7 @@ extension Query: Hashable {
         case (.transaction(let left), .transaction(let right)): left == right
         case (.elements(let a, let b, let c), .elements(let d, let e, let f)): (a, b, c) == (d, e, f)
         case (.premises(let left), .premises(let right)): left == right
+        case (.part(let left), .part(let right)): left == right
         case (.movingRows(let left), .movingRows(let right)): left == right
         case (.deferredOutcomes(let left), .deferredOutcomes(let right)): left == right
         default: left.kind == right.kind && left.keys == right.keys

@@ -13,6 +13,11 @@ package enum Redelivery {
         level >= neededLevel ? replacement(of: write) ?? write : write
     }
 
+    /// The same for any command, at the needed level.
+    package static func counted(in command: Command) -> Command {
+        if case .mutation(let mutation) = command, let replaced = replacement(of: mutation) { .mutation(replaced) } else { command }
+    }
+
     /// The same for a `SessionCommand` in its byte form.
     package static func count(in bytes: inout [UInt8], atLevel level: UInt16) {
         guard level >= neededLevel, mayReadGroup(bytes), let command = try? SessionCommand(bytes: bytes),

@@ -61,6 +61,11 @@ extension ServiceMessage {
     package var forEarlierRelease: ServiceMessage? {
         switch self {
         case .outcome(_, _, .failed(.deferred)), .outcome(_, _, .failed(.locked)): nil
+        case .outcome(let session, let sequence, .failed(.undecided)):
+            .outcome(session: session, sequence: sequence, .failed(.expiryPending))
+        case .answer(let token, .failed(.undecided)): .queryRefused(token: token, .busy)
+        // The answer to this one tells the coordinator that the shard takes no part in transactions yet.
+        case .query(let token, .part): .query(token: token, .count)
         case .answer(let token, .failed(.locked)): .queryRefused(token: token, .notLeader(nil))
         case .answer(let token, let outcome) where outcome.byteCount > Self.earlierAnswerBytesMax:
             .answerTooLarge(token: token, byteCount: UInt64(outcome.byteCount))

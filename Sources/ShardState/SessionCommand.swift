@@ -152,6 +152,11 @@ extension SessionCommand: ByteForm {
     /// Whether the leader has to carry the command out, instead of proposing it as it is.
     package static func isProcedure(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.procedure.rawValue }
 
+    /// Whether it is the lock or the prepare of a transaction across shards.
+    package static func takesLocks(_ bytes: [UInt8]) -> Bool {
+        bytes.count > 1 && (bytes[1] == TwoPhaseCommand.Kind.lock.rawValue || bytes[1] == TwoPhaseCommand.Kind.prepare.rawValue)
+    }
+
     /// Whether the leader has to write the group's time into the command before it proposes it.
     package static func needsTime(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && hasTime(kind: bytes[1]) }
 
@@ -174,6 +179,7 @@ extension SessionCommand: ByteForm {
 
     static func hasAnswerLimit(kind: UInt8) -> Bool {
         kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue
+            || TwoPhaseCommand.Kind(rawValue: kind) != nil
     }
 
     private static func hasTime(kind: UInt8) -> Bool { hasTimeByKind[Int(kind)] == true }
@@ -181,13 +187,16 @@ extension SessionCommand: ByteForm {
     private static func takesSteps(kind: UInt8) -> Bool { takesStepsByKind[Int(kind)] }
 
     private static let takesStepsByKind: [Bool] = (0...UInt8.max).map { kind in
-        Mutation.Kind(rawValue: kind).map { hasAnswerLimit(kind: kind) || $0 == .removeExpired }
-            ?? Catalog.write(kind, isCollection: false)?.code.takesSteps ?? false
+        hasTimeAndSteps(ownKind: kind) ?? Catalog.write(kind, isCollection: false)?.code.takesSteps ?? false
     }
 
     /// Nil for an unknown kind.
     private static let hasTimeByKind: [Bool?] = (0...UInt8.max).map { kind in
-        Mutation.Kind(rawValue: kind).map { hasAnswerLimit(kind: kind) || $0 == .removeExpired }
-            ?? Catalog.write(kind, isCollection: false)?.code.hasTime
+        hasTimeAndSteps(ownKind: kind) ?? Catalog.write(kind, isCollection: false)?.code.hasTime
+    }
+
+    /// Nil for the kind of a client's write.
+    private static func hasTimeAndSteps(ownKind kind: UInt8) -> Bool? {
+        hasAnswerLimit(kind: kind) ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired }
     }
 }

@@ -10,6 +10,7 @@ package struct StateMachine: Hashable, Sendable {
     package static let valueBytesMax: Int = 512 << 20
     /// Waiting commands would have shared a batch if they had not been deferred. So a step may do this many times its work for them.
     private static let waitingShare: Int = 4
+    private static let preparedBytesOfUnit: Int = 4
 
     package private(set) var sessions: Sessions
     package private(set) var deferred: DeferredCommands
@@ -43,9 +44,13 @@ package struct StateMachine: Hashable, Sendable {
         if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
         // The leader proposes these three without a session.
         switch command.mutation {
-        case .step(let workMax): return try step(workMax: max(Int(workMax), 1), slot: slot, stamp: stamp, on: &rows, report: report)
+        case .step(let workMax):
+            try step(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
+            return .done
         case .removeExpired(let keys): return try removeExpired(keys, command, slot: slot, on: &rows)
         case .transfer(.claim): return try interpreter.perform(command, slot: slot, on: &rows)
+        case .twoPhase(let step):
+            return try participate(Participant(step: step, command: command, slot: slot), stamp: stamp, on: &rows, report: report)
         default: break
         }
         switch sessions.admit(command, stamp: stamp) {
@@ -67,6 +72,7 @@ package struct StateMachine: Hashable, Sendable {
         guard deferred.overlap(footprint), interpreter.serves(command.mutation) else { return nil }
         // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
         if case .transaction(let transaction) = command.mutation, transaction.premises != nil { return .failed(.outOfOrder) }
+        guard !deferred.parts.stall(footprint) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
         return .failed(.deferred)
@@ -97,29 +103,63 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
-    private mutating func step<Base: Rows>(
-        workMax: Int, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    private mutating func participate<Base: Rows>(
+        _ participant: Participant, stamp: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
     ) throws -> Outcome {
+        let command: SessionCommand = participant.command
+        switch sessions.admit(command, stamp: stamp) {
+        case .settled(let outcome): return outcome
+        case .fresh(let index):
+            let hadPart: Bool = participant.step.id.map { deferred.parts[$0] != nil } ?? false
+            let outcome: Outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
+            sessions.keep(outcome, of: command, at: index)
+            // A step of their own would cost the waiting commands another commit.
+            if hadPart {
+                deferred.unlocked(at: rows.time)
+                try step(
+                    workMax: command.workMax ?? .max, continuesOne: false, slot: participant.slot, stamp: stamp, on: &rows, report: report)
+            }
+            try reportParts(&rows, report)
+            return outcome
+        }
+    }
+
+    private mutating func reportParts<Base: Rows>(_ rows: inout Base, _ report: (Turn, inout Base) throws -> Void) throws {
+        for id in deferred.parts.takeTouched() { try report(.part(id, deferred.parts[id]?.open), &rows) }
+    }
+
+    private mutating func step<Base: Rows>(
+        workMax: UInt16, continuesOne: Bool, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws {
+        let workMax: Int = max(Int(workMax), 1)
         var (kept, room) = ([DeferredOutcomes.Kept](), 0)
         var interpreter = interpreter
+        func finish(_ next: DeferredCommand, with outcome: Outcome) throws -> Bool {
+            try report(.finished(next.command.id, outcome), &rows)
+            if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }
+            return true
+        }
         func turn(_ next: inout DeferredCommand) throws -> Bool {
             var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), room: workMax)
             let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
             // One long command is enough for a step.
             (next.progress, room) = (run.progress, outcome == nil ? 0 : room - max(workMax - run.room, 1))
             guard let outcome else { return false }
-            if outcome != .failed(.deferred) {
-                try report(.finished(next.command.id, outcome), &rows)
-                if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }
-            }
-            return true
+            return try outcome == .failed(.deferred) || finish(next, with: outcome)
         }
-        try deferred.continueOne(turn)
+        if continuesOne { try deferred.continueOne(turn) }
         room = Self.waitingShare * workMax
-        try deferred.beginWaiting { room > 0 ? try turn(&$0) : nil }
+        try deferred.beginWaiting { next, parts in
+            guard room > 0 else { return nil }
+            if parts.stall(next.footprint) { return try finish(next, with: .failed(.undecided)) }
+            guard case .twoPhase(let step) = next.command.mutation else { return try turn(&next) }
+            room -= Work.lookUp + Work.write + step.byteCount / Self.preparedBytesOfUnit
+            let participant: Participant = Participant(step: step, command: next.command, slot: slot)
+            return try finish(next, with: try participant.acquire(next.footprint, in: &parts, interpreter, rows).outcome)
+        }
         deferred.outcomes.add(kept)
         self.interpreter = interpreter
-        return .done
+        try reportParts(&rows, report)
     }
 
     // MARK: Outside of the log's order
@@ -139,7 +179,11 @@ package struct StateMachine: Hashable, Sendable {
     /// Answers from the current rows, which `DeferredCommands.lock` has to allow. Throws only the errors of `rows`. `time` is the group's, and
     /// only counts for how long a key will live.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
-        if case .deferredOutcomes(let ids) = query { return .values(deferred.outcomes(of: ids)) }
-        return try interpreter.answer(query, from: rows, at: time)
+        switch query {
+        case .deferredOutcomes(let ids): .values(deferred.outcomes(of: ids))
+        case .part(let read) where deferred.lock(read): .failed(deferred.parts.stall(read.footprint) ? .undecided : .conflict)
+        case .part(let read): try read.answer(from: rows, at: time, interpreter)
+        default: try interpreter.answer(query, from: rows, at: time)
+        }
     }
 }

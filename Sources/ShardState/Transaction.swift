@@ -157,7 +157,7 @@ extension Transaction {
         let (kind, bytes) = (try reader.read(UInt8.self), try reader.readCounted())
         guard kind == 0 else { return .mutation(.write(try Mutation.write(kind: kind, firstKey: bytes, restFrom: &reader))) }
         // The check precedes decoding, since deeply nested transactions would overflow the stack.
-        guard !Query.isTransaction(bytes) else { throw .malformed("a transaction in another one") }
+        guard !Query.hasTransaction(bytes) else { throw .malformed("a transaction in another one") }
         return .query(try Query(bytes: bytes))
     }
 }

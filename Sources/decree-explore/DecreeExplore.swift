@@ -16,7 +16,7 @@ struct DecreeExplore: ParsableCommand {
     @Option(help: "Give up beyond so many states.") var maxStates = 400_000_000
 
     func validate() throws {
-        for name in names where Scenario.named(name) == nil && name != SplitExploration.name {
+        for name in names where Scenario.named(name) == nil && !LogExploration.all.contains(where: { $0.name == name }) {
             throw ValidationError("no scenario \"\(name)\"; --list shows them")
         }
         if names.isEmpty, !all, !list { throw ValidationError("Give names of scenarios, --all or --list.") }
@@ -25,7 +25,7 @@ struct DecreeExplore: ParsableCommand {
     func run() throws {
         if list {
             for scenario in Scenario.all { print("\(scenario.name): \(scenario.summary)\n  \(scenario.allowance)") }
-            print("\(SplitExploration.name): \(SplitExploration().summary)")
+            for exploration in LogExploration.all { print("\(exploration.name): \(exploration.summary)") }
             return
         }
         TrapReport.install()
@@ -34,7 +34,9 @@ struct DecreeExplore: ParsableCommand {
             let run = ExplorationRun(scenario, maxStates: maxStates)
             isComplete = try run.finish() && isComplete
         }
-        if all || names.contains(SplitExploration.name) { isComplete = try ExplorationRun.finishSplit(maxStates: maxStates) && isComplete }
+        for exploration in LogExploration.all where all || names.contains(exploration.name) {
+            isComplete = try ExplorationRun.finish(exploration, maxStates: maxStates) && isComplete
+        }
         if !isComplete { throw ExitCode(2) }
     }
 }

@@ -32,14 +32,13 @@ struct ExplorationRun {
         return try Self.report(outcome, of: scenario.name)
     }
 
-    /// The same for the keys that move between two logs.
-    static func finishSplit(maxStates: Int) throws -> Bool {
-        var exploration = SplitExploration()
-        print("\(SplitExploration.name): \(exploration.summary)")
+    /// The same for a protocol between two logs.
+    static func finish(_ exploration: LogExploration, maxStates: Int) throws -> Bool {
+        print("\(exploration.name): \(exploration.summary)")
         fflush(nil)
-        let outcome = try exploration.run(statesMax: maxStates)
-        print("  \(exploration.stateCount) states, depth \(exploration.depth), \(exploration.transitions) transitions")
-        return try report(outcome, of: SplitExploration.name)
+        let result: LogExploration.Result = try exploration.run(statesMax: maxStates)
+        print("  \(result.stateCount) states, depth \(result.depth), \(result.transitions) transitions")
+        return try report(result.outcome, of: exploration.name)
     }
 
     private static func report(_ outcome: Exploration.Outcome, of name: String) throws -> Bool {

@@ -48,8 +48,14 @@ struct ScenarioTests {
     }
 
     @Test func keysMoveSafelyInEveryOrder() throws {
-        var exploration = SplitExploration(attempts: 2, writes: 2)
-        let outcome = try exploration.run(statesMax: 1 << 20)
-        if case .complete = outcome { #expect(exploration.stateCount > 1000) } else { Issue.record("\(outcome)") }
+        try expectComplete(.split(attempts: 2, writes: 2))
+    }
+
+    @Test func transactionsCommitWholeInEveryOrder() throws { try expectComplete(.commit(recoveries: 1)) }
+
+    private func expectComplete(_ exploration: LogExploration) throws {
+        let result = try exploration.run(statesMax: 1 << 20)
+        let outcome = result.outcome
+        if case .complete = outcome { #expect(result.stateCount > 1000) } else { Issue.record("\(outcome)") }
     }
 }

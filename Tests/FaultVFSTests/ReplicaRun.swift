@@ -75,7 +75,7 @@ final class Reports: Sendable {
                     case .applied(let slot, _): seen.appliedUpTo = slot
                     case .tableDurable(let slot): seen.durableUpTo = slot
                     case .pendingQueries, .readsDropped, .expiry, .hashed, .rowsHashed, .snapshotOffered, .snapshotRead, .snapshotStored,
-                        .snapshotInstalled, .snapshotRefused, .jobDone, .longAnswer, .answeredLate, .wantsStep:
+                        .snapshotInstalled, .snapshotRefused, .jobDone, .longAnswer, .answeredLate, .wantsStep, .parts:
                         break
                     case .answers(let answers): seen.outcomes += answers
                     }

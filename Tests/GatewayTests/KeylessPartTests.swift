@@ -1,6 +1,10 @@
+import Commands
 import Gateway
 import NIOCore
 import NIOEmbedded
+import Routing
+import Rows
+import ShardState
 import Testing
 
 /// Commands of a transaction that concern no keys, while the pipeline goes on behind `EXEC`.
@@ -18,13 +22,16 @@ import Testing
         return replies.replacing("\r\n", with: " ")
     }
 
-    @Test func aFlushThatWasQueuedBeforeASplitIsRefused() throws {
+    @Test func aFlushThatWasQueuedBeforeASplitGoesToTheRouterWhole() throws {
         let client = try TestClient()
         _ = try client.ask("MULTI")
         #expect(try client.ask("FLUSHDB") == "+QUEUED\r\n")
         client.service.shardCount = 2
-        #expect(try client.ask("EXEC").hasPrefix("-CROSSSHARD"))
-        #expect(client.service.requests.isEmpty)
+        #expect(try client.ask("EXEC") == "*1\r\n+OK\r\n")
+        #expect(
+            client.service.requests == [
+                .command(.mutation(.transaction(Transaction(conditions: [], commands: [.mutation(.write(Flush(database: .first)))]))))
+            ])
     }
 
     @Test(arguments: [("PUBLISH news m", ":0", 2), ("PING", "+PONG", 2), ("ECHO e", "$1 e", 2), ("CLIENT GETNAME", "$-1", 1)])

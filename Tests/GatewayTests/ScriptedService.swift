@@ -60,7 +60,7 @@ final class ScriptedService: CommandService {
         completion(administrationReply)
     }
 
-    func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
+    func placement(of keys: [[UInt8]]) -> KeyPlacement { .oneShard }
     var knownLevel: UInt16 = .max
     func featureLevel(of key: [UInt8]?) -> UInt16 { knownLevel }
     var isWitness = false
@@ -82,6 +82,7 @@ final class ScriptedService: CommandService {
         switch request {
         case .command(.query(let query)), .localQuery(let query): return .outcome(outcome(of: query))
         case .command(.mutation(let mutation)): return .outcome(outcome(of: mutation))
+        case .strayed: return .failed(.crossShard("the script uses a key of another shard"))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             return .outcome(page(after: Int(cursor), count, pattern, kind, in: database))
         case .count(_, let database): return .outcome(.integer(sizes[Int(database.number)]))

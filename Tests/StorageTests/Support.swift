@@ -104,7 +104,7 @@ final class Recorder: Sendable {
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
                     case .longAnswer(_, _, let outcome): seen.longAnswers.append(outcome)
-                    case .jobDone, .answeredLate, .wantsStep: break
+                    case .jobDone, .answeredLate, .wantsStep, .parts: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }

@@ -53,6 +53,10 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case locked = 45
     /// Another thread answers the read. This never leaves the replica.
     case takesLong = 46
+    /// Another command is in the way of a transaction across shards. Its coordinator tries again.
+    case conflict = 47
+    /// A transaction across shards holds one of the keys, and its decision is overdue.
+    case undecided = 48
 
     package var errorText: String {
         switch self {
@@ -87,6 +91,9 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
         case .needsProcedure: "ERR the search has too many members to look at: nothing happened"
         case .deferred: "INDETERMINATE the command waits for a long one: it will happen"
         case .locked, .takesLong: "UNAVAILABLE a long command is under way: nothing happened"
+        case .conflict: "BUSY other commands have used the keys again and again: nothing happened"
+        case .undecided:
+            "UNAVAILABLE a key is locked by a transaction that waits for another shard: nothing happened; decree status names it"
         case .noLibrary: "ERR Library not found"
         case .libraryExists: "ERR Library already exists"
         case .functionExists: "ERR Function already exists"

@@ -142,7 +142,7 @@ package struct CopyKey: WriteOperation {
         case .string(let value): try rows.put(destination, value, expiry: state.expiry, slot: context.slot)
         case .collection(let collection):
             var copy = try OpenCollection(replacing: destination, collection.kind, in: &rows)
-            var pages = ElementPages(Self.allElements, of: collection)
+            var pages = ElementPages(.all, of: collection)
             while case let page = try pages.next(from: rows), !page.isEmpty {
                 for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
             }
@@ -159,7 +159,7 @@ package struct CopyKey: WriteOperation {
         else { return try apply(to: &rows, in: context) }
         if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
         var copy = OpenCollection(draft: progress, source.kind, for: destination, in: &rows)
-        let (page, isLast) = try progress.page(of: Self.allElements, source, in: rows, work: Work.write)
+        let (page, isLast) = try progress.page(of: .all, source, in: rows, work: Work.write)
         for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
         (copy.header.count, copy.header.details) = (source.count, source.details)
         progress.draft = copy.header
@@ -167,8 +167,6 @@ package struct CopyKey: WriteOperation {
         try copy.finishDraft(in: &rows, expiry: state.expiry, slot: context.slot)
         return .set(isApplied: true, previous: nil)
     }
-
-    private static let allElements: ElementRange = ElementRange(from: [0], to: [255])
 
     package func events(for key: Key) -> [KeyEvent] { [.generic("copy_to")] }
     package func text(_ quoted: Quoting) -> String { "COPY \(quoted(key)) \(quoted(destination))\(replaces ? " REPLACE" : "")" }

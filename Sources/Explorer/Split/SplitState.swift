@@ -2,7 +2,7 @@ import Commands
 import ShardState
 
 /// Two shards, the drivers that move keys from one to the other, and what clients know.
-struct SplitState: Hashable {
+struct SplitState: LogState {
     enum Event: CustomStringConvertible {
         case driver(Int, SplitDriver.Step)
         /// Without a value, the write deletes the key.

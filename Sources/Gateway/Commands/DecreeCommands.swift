@@ -3,6 +3,7 @@ import Paxos
 import RESP
 import Replica
 import Routing
+import ShardState
 
 /// `DECREE`: the administration of shards and of the cluster's map.
 enum DecreeCommands {
@@ -18,6 +19,16 @@ enum DecreeCommands {
             guard arguments.count > 2 else { return .reply(.text(gateway.clusterFile)) }
             guard arguments.count == 3 else { throw RequestError.syntax }
             return .administration(.node(.takeClusterFile(text: arguments.text(2))))
+        },
+        // `DECREE DECIDE shard transaction COMMIT|ABORT`
+        CommandSpecification(
+            "decree|decide", arity: 5, .administrative, .server, since: "7.2.0",
+            "COMMITs or ABORTs a shard's part of a transaction whose other participant is lost for good."
+        ) { arguments, _, _ in
+            guard let id = TransactionID(arguments.text(3)), arguments.isWord(4, "COMMIT") || arguments.isWord(4, "ABORT") else {
+                throw RequestError.syntax
+            }
+            return .administration(.decide(shard: arguments.text(2), id, commits: arguments.isWord(4, "COMMIT")))
         },
         .help("decree", .server),
         CommandSpecification(

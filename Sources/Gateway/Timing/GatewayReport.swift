@@ -1,9 +1,11 @@
 import Loops
+package import Routing
 
 /// The numbers of a node's gateways at one moment. `INFO` shows the same ones.
 package struct GatewayReport: Sendable {
     package let counters: GatewayCounters
     package let times: CommandTimes
+    package let transactions: TransactionCounts
     package let clients: Int
     package let clientsMax: Int
     /// What is held for all clients. Small amounts are not counted.
@@ -15,16 +17,18 @@ package struct GatewayReport: Sendable {
 extension Gateway {
     package func report(completion: @escaping (GatewayReport) -> Void) {
         gather { gateway in
-            (counters: gateway.counters, times: gateway.clock.times)
+            (counters: gateway.counters, times: gateway.clock.times, transactions: gateway.service.transactionCounts)
         } completion: { [self] loops in
             var sum = loops[0]
             for other in loops.dropFirst() {
                 sum.counters.add(other.counters)
                 sum.times.add(other.times)
+                sum.transactions.add(other.transactions)
             }
             completion(
                 GatewayReport(
-                    counters: sum.counters, times: sum.times, clients: connectedClients, clientsMax: options.clientsMax,
+                    counters: sum.counters, times: sum.times, transactions: sum.transactions, clients: connectedClients,
+                    clientsMax: options.clientsMax,
                     unfinishedRequestBytes: shared.memory.unfinishedRequestBytes, waitingRequestBytes: shared.memory.requests.bytes,
                     waitingReplyBytes: shared.memory.waitingReplyBytes))
         }

@@ -37,7 +37,25 @@ extension ClusterStatus {
     /// The most severe finding comes first. `downSince` has the time at which each unreachable node stopped answering.
     package func findings(downSince: [String: String]) -> [ClusterFinding] {
         let all = shardNames.enumerated().flatMap { row($0).findingsOfShard($1) } + nodes.flatMap { findings(of: $0, downSince) }
-        return (all + findingsOfChanges).worstFirst
+        return (all + findingsOfChanges + findingsOfTransactions).worstFirst
+    }
+
+    /// One for each shard whose leader has transactions that wait for their decisions.
+    package var findingsOfTransactions: [ClusterFinding] {
+        let leaders: [StatusDocument.Shard] = nodes.flatMap { $0.status?.shards.filter { $0.role == "leader" } ?? [] }
+        return leaders.compactMap { shard in
+            guard let all = shard.undecided, let oldest = all.first, oldest.ageSeconds >= 2 else { return nil }
+            let awaited: Set<String> = Set(all.flatMap { $0.waitingFor.isEmpty ? $0.participants : $0.waitingFor }).subtracting([shard.name]
+            )
+            let (names, count): (String, Int) = (awaited.sorted().joined(separator: ", "), shard.undecidedCount ?? all.count)
+            let keys: String = all.flatMap(\.keys).prefix(8).joined(separator: ", ")
+            return ClusterFinding(
+                weight: .failure,
+                text:
+                    "\(shard.name): \(count == 1 ? "a transaction waits" : "\(count) transactions wait") for \(names), for \(oldest.ageSeconds) s, with locks on \(keys).",
+                advice: "Bring \(names) back. If it is lost for good, send DECREE DECIDE \(shard.name) \(oldest.id) COMMIT, or ABORT: "
+                    + "see \"A transaction that waits\" in docs/running.md.")
+        }
     }
 
     // MARK: - Nodes

@@ -2,6 +2,7 @@ import Gateway
 import Measurements
 import Paxos
 import Replica
+import Routing
 import Sharding
 import Storage
 import Transport
@@ -58,6 +59,15 @@ struct NodeMetrics {
         metrics.counter(
             "decree_commands_failed_total", "Commands without an outcome, by the reason that the client was told.",
             FailureReason.allCases.map { .init(Double(times.failures[$0.rawValue]), ("reason", "\($0)")) })
+        let transactions: TransactionCounts = report.gateway.transactions
+        metrics.counter(
+            "decree_cross_shard_transactions_total", "Transactions across shards that this node has coordinated, by their end.",
+            [("committed", transactions.committed), ("read", transactions.read), ("failed", transactions.failed)].map {
+                .init(Double($1), ("result", $0))
+            })
+        metrics.counter(
+            "decree_cross_shard_conflicts_total", "Their attempts that another command has spoilt.", Double(transactions.conflicts))
+        metrics.counter("decree_cross_shard_waits_total", "Their attempts that have waited for locks first.", Double(transactions.waits))
         metrics.counter(
             "decree_requests_total", "Requests of clients that could be read, also those that were refused.",
             Double(report.gateway.counters.commands))
@@ -120,6 +130,9 @@ struct NodeMetrics {
             "decree_shard_fetches_snapshot", "1 while the replica needs a snapshot from another node.", each { $0.fetching == nil ? 0 : 1 })
         metrics.gauge(
             "decree_shard_tables_differ", "1 while replicas differ and nobody can tell which is right.", each { $0.dispute == nil ? 0 : 1 })
+        metrics.gauge(
+            "decree_shard_undecided_transactions", "Transactions across shards that have locked keys here for more than a second.",
+            each { Double($0.undecidedCount ?? 0) })
         metrics.gauge(
             "decree_shard_follower_lag_slots", "Chosen slots that a follower has not acknowledged, as the leader knows it.",
             status.shards.flatMap { shard in shard.followers.map { .init(Double($0.lag), ("shard", shard.name), ("follower", $0.node)) } })

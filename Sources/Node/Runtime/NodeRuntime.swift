@@ -5,6 +5,7 @@ import NIOCore
 import Paxos
 import Replica
 import Routing
+import Scripting
 import Sharding
 import Transport
 
@@ -40,6 +41,7 @@ final class NodeRuntime {
                 now: { BootClock.now },
                 later: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
         router.host = host
+        router.coordinate(with: parts.scripts.spanningPort(on: eventLoop))
         router.map = host.executor(ClusterDescription.mapID)
         shards.router = router
         let gateway = Gateway(

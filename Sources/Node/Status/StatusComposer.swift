@@ -1,5 +1,7 @@
 package import Paxos
 package import Replica
+import Rows
+import ShardState
 package import Sharding
 import Storage
 package import Transport
@@ -79,7 +81,18 @@ package struct StatusComposer {
                     lag: report.chosenUpTo.rawValue - acknowledged.rawValue)
             }, featureLevel: report.level.rawValue, alpha: report.alpha, isDispensable: report.isDispensable,
             olderCopy: report.olderCopy.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
-            keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil)
+            keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil,
+            undecidedCount: report.transactions.isEmpty ? nil : report.transactions.count,
+            undecided: report.transactions.isEmpty ? nil : report.transactions.prefix(Self.transactionsMax).map(transaction))
+    }
+
+    private static let transactionsMax: Int = 16
+
+    private func transaction(_ overdue: OverdueTransaction) -> StatusDocument.Transaction {
+        StatusDocument.Transaction(
+            id: overdue.open.id.description, participants: overdue.open.participants.map(\.shard), waitingFor: overdue.awaited,
+            keys: overdue.open.locks.locks.prefix(4).map { $0.key.map { KeyText.quoted(Database.name(of: $0)) } ?? "all keys" },
+            ageSeconds: Int(overdue.age.milliseconds / 1000))
     }
 
     private func keyMove(_ progress: KeyMoveProgress) -> StatusDocument.KeyMove {

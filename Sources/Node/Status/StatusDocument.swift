@@ -109,6 +109,19 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var keyMoves: [KeyMove]?
         /// True if this replica votes and keeps the log, and has no keys. Nil otherwise.
         package var isWitness: Bool?
+        /// How many transactions across shards have waited here for more than a second, and the oldest of them. Nil if there are none.
+        package var undecidedCount: Int?
+        package var undecided: [Transaction]?
+    }
+
+    package struct Transaction: Codable, Hashable, Sendable {
+        package var id: String
+        package var participants: [String]
+        /// Filled in by the leader: those that do not answer.
+        package var waitingFor: [String]
+        /// The first keys that it locks in this shard, quoted.
+        package var keys: [String]
+        package var ageSeconds: Int
     }
 
     package struct KeyMove: Codable, Hashable, Sendable {

@@ -17,6 +17,7 @@ enum MutationText {
         case .changeLibraries(.load(let libraries, _)):
             libraries.isEmpty ? "FUNCTION FLUSH" : "FUNCTION LOAD \(keys(libraries.map(\.name)))"
         case .transfer(let command): text(command)
+        case .twoPhase(let step): text(step)
         case .openSession(let timeToLive): "open a session, for \(timeToLive) ms"
         case .keepSession: "keep the session"
         case .step: "go on with long commands"
@@ -38,6 +39,18 @@ enum MutationText {
         case .absentKeys: "copy the versions of watched keys from another shard"
         case .put(_, let rows, _): "copy \(rows.count) rows of keys from another shard"
         case .open: "serve keys that have come from another shard"
+        }
+    }
+
+    private static func text(_ step: TwoPhaseCommand) -> String {
+        switch step {
+        case .lock(let id, let locks, _): "lock \(keys(locks.locks.map { $0.key ?? Array("all keys".utf8) })) for transaction \(id)"
+        case .prepare(let prepare): "prepare transaction \(prepare.id): \(text(prepare.transaction))"
+        case .ask(let id): "has transaction \(id) been prepared?"
+        case .commit(let id, _): "commit transaction \(id)"
+        case .abort(let id): "abort transaction \(id)"
+        case .stall(let id): "the decision on transaction \(id) is overdue"
+        case .forget(let ids): "forget \(ids.count) committed transactions"
         }
     }
 

@@ -97,7 +97,9 @@ final class LogTail {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
         case .write, .transaction, .removeExpired: mutation.isFlush ? [] : mutation.keys.all
-        case .procedure, .changeLibraries, .transfer, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: []
+        case .procedure, .changeLibraries, .transfer, .twoPhase, .watchAbsent, .step, .openSession, .keepSession, .compareTables,
+            .compareRows:
+            []
         }
     }
 

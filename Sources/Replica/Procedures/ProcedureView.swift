@@ -1,4 +1,4 @@
-import Commands
+package import Commands
 import Rows
 import ShardState
 
@@ -12,8 +12,10 @@ final class ProcedureView: ProcedureRows {
         case conflict
         /// The procedure reads too much to check it at each read.
         case needsExclusiveRun
-        /// A deferred command uses a key.
-        case locked
+        /// A deferred command or a transaction across shards uses one of these keys.
+        case locked([Key])
+        /// That transaction's decision is overdue.
+        case undecided
         /// Another shard has one of these keys.
         case moved([[UInt8]])
         /// This replica does not lead any more, or can't read its table.
@@ -183,7 +185,8 @@ final class ProcedureView: ProcedureRows {
         table(query) { [self] outcome in
             guard failure == nil else { return }
             guard let outcome else { return fail(.unavailable) }
-            guard outcome != .failed(.locked) else { return fail(.locked) }
+            guard outcome != .failed(.locked) else { return fail(.locked(query.keys.all)) }
+            guard outcome != .failed(.undecided) else { return fail(.undecided) }
             guard outcome != .failed(.keysElsewhere) else { return fail(.moved(Command.query(query).keys.all)) }
             then(outcome)
         }
@@ -192,11 +195,21 @@ final class ProcedureView: ProcedureRows {
 
 extension FoundRow {
     /// Nil for a key that does not exist.
-    init?(_ outcome: Outcome) {
+    package init?(_ outcome: Outcome) {
         guard case .items(let parts) = outcome, parts.count == 3, case .value(let value?) = parts[0], case .integer(let kind) = parts[1],
             case .integer(let instant) = parts[2]
         else { return nil }
         let collection = Collection.Kind(rawValue: UInt8(truncatingIfNeeded: kind)).flatMap { Collection(kind: $0, bytes: value) }
         self.init(content: collection.map { .collection($0) } ?? .string(value), expiresAt: instant > 0 ? UInt64(instant) : nil)
+    }
+}
+
+extension [Element] {
+    /// From the answer to `Query.elements`. Nil for any other outcome.
+    package init?(_ outcome: Outcome) {
+        guard case .values(let found) = outcome else { return nil }
+        self = stride(from: 0, to: found.count - found.count % 2, by: 2).map {
+            Element(subkey: found[$0] ?? [], value: found[$0 + 1] ?? [])
+        }
     }
 }

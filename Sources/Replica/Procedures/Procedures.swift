@@ -88,6 +88,11 @@ final class Procedures {
         runNext()
     }
 
+    /// Procedures wait for these. New transactions across shards would keep them waiting.
+    var awaitedKeys: [Key] { slow.awaitedKeys.values.flatMap(\.self) }
+
+    func keysWereFreed() { slow.keysWereFreed() }
+
     func applied(_ command: AppliedCommand) {
         guard command.kind == .entry else { return slow.keysWereFreed() }
         slow.applied(command)

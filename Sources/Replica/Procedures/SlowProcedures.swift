@@ -27,6 +27,8 @@ final class SlowProcedures {
     private var lockedOut: LockedOutProcedures
     /// Whether a deferred command has finished during the present run.
     private var wereKeysFreed: Bool = false
+    /// The keys of the procedures that have met locks, until their effects are proposed.
+    private(set) var awaitedKeys: [CommandID: [Key]] = [:]
     private var unapplied = UnappliedEffects()
     /// Each session's last procedure that has an outcome. A late copy of it does not run.
     private var settledUpTo: [SessionID: UInt64] = [:]
@@ -94,6 +96,7 @@ final class SlowProcedures {
     }
 
     private func refuse(_ call: ProcedureCall, _ refusal: Refusal? = nil) {
+        awaitedKeys[call.id] = nil
         replica.refuse(call, refusal ?? replica.notLeader)
         if call.ballot == replica.status.leads { replica.refuse(replica.proposals.removeParked(of: call.id.session)) }
         replica.timing.requestIteration()
@@ -108,6 +111,7 @@ final class SlowProcedures {
             }
             // The first copy's outcome also answers a retry.
             guard !unapplied.contains(call.id) else {
+                awaitedKeys[call.id] = nil
                 replica.proposals.resume(waiting.removeFirst().call.id.session)
                 replica.timing.requestIteration()
                 continue
@@ -158,7 +162,9 @@ final class SlowProcedures {
             contended.add(call.procedure.keys, at: now)
             repeatExclusively(call)
         case (.needsExclusiveRun?, _): repeatExclusively(call)
-        case (.locked?, _):
+        case (.undecided?, _): refuse(call, .busy)
+        case (.locked(let keys)?, _):
+            awaitedKeys[call.id] = call.procedure.keys + keys
             if !lockedOut.add(call, at: now) { refuse(call, .busy) }
             if wereKeysFreed { keysWereFreed() }
         default: refuse(call)
@@ -177,6 +183,7 @@ final class SlowProcedures {
     private func propose(_ result: ProcedureResult, for call: ProcedureCall, _ premises: Premises) {
         let (id, entry) = (call.id, call.entry(result.transaction, premises, at: replica.status.level).bytes)
         if let refusal = replica.refusal(of: entry) { return refuse(call, refusal) }
+        awaitedKeys[id] = nil
         replica.sessions.logged(id.sequence, of: id.session)
         replica.proposals.add(effects: Proposal(origin: call.origin, session: id.session, sequence: id.sequence, command: entry))
         unapplied.add(result, of: id, naming: call.procedure.keys)

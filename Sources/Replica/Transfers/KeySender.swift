@@ -42,6 +42,7 @@ package final class KeySender {
     private static let changedKeysMax: Int = 65_536
     private static let scannedAtOnce = 1024
     private static let pause = TimeSpan.milliseconds(100)
+    private static let barTime: TimeSpan = .milliseconds(1000)
     private static let pauseForUpgrade: TimeSpan = .milliseconds(1000)
     /// A write that the receiver refuses is retried this many times. While no shard serves the keys, a new attempt gives them back sooner.
     private static let triesMax = 20
@@ -112,6 +113,13 @@ package final class KeySender {
 
     /// Whether the leader has to hold writes of the moving keys back.
     package var holdsWrites: Bool { throttle.holdsUntil != nil }
+
+    /// Whether the leader has to refuse new locks on the moving keys, so that the hand-over finds them free. It does so only half of the time,
+    /// since long commands may be in the way too.
+    var barsLocks: Bool {
+        guard let lockedSince, !isHandedOver else { return false }
+        return ((timing.now - lockedSince).nanoseconds / Self.barTime.nanoseconds).isMultiple(of: 2)
+    }
 
     package var deadline: Instant { min(waiting?.until ?? .distantFuture, throttle.holdsUntil ?? .distantFuture) }
 
@@ -404,12 +412,10 @@ package final class KeySender {
         }
     }
 
-    private static let allElements = ElementRange(from: [0], to: [255])
-
     /// Small collections are copied whole. Larger ones continue from where their first elements end.
     private func readCollections(_ new: [NewCollection], then: @escaping () -> Void) {
         guard !new.isEmpty else { return then() }
-        readElements(new.map { ($0.collection.id, Self.allElements, firstElementCount) }) { [self] found in
+        readElements(new.map { ($0.collection.id, .all, firstElementCount) }) { [self] found in
             var unreadCount = 0
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
@@ -427,7 +433,7 @@ package final class KeySender {
 
     private func copy(_ parts: [CopiedCollections.Unfinished]) {
         hasReadChangedKeys = false
-        readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: Self.allElements.upper), $0.limit) }) { [self] found in
+        readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: ElementRange.all.upper), $0.limit) }) { [self] found in
             for (part, elements) in zip(parts, found) {
                 collections.advance(
                     part.id, by: elements.count, to: elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil)
@@ -460,13 +466,7 @@ package final class KeySender {
         let queries = parts.map { Command.query(.elements(of: $0.collection, $0.range, limit: $0.limit)) }
         read(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
             guard case .transaction(let outcomes?) = outcome, outcomes.count == parts.count else { return retryLater() }
-            then(
-                outcomes.map { outcome in
-                    guard case .values(let values) = outcome else { return [] }
-                    return stride(from: 0, to: values.count - values.count % 2, by: 2).map {
-                        Element(subkey: values[$0] ?? [], value: values[$0 + 1] ?? [])
-                    }
-                })
+            then(outcomes.map { [Element]($0) ?? [] })
         }
     }
 

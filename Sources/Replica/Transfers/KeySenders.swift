@@ -26,6 +26,7 @@ final class KeySenders {
     /// The keys whose writes have to wait.
     var throttledKeys: [KeyBounds] { senders.filter(\.holdsWrites).map(\.keys) }
 
+    var barredKeys: [KeyBounds] { senders.filter(\.barsLocks).map(\.keys) }
     var needsChanges: Bool { senders.contains(where: \.needsChanges) }
 
     var deadline: Instant { senders.reduce(asksAt) { min($0, $1.deadline) } }

@@ -29,10 +29,13 @@ package struct DeferredCommands: Sendable {
     /// False while it is known that all waiting commands have to go on waiting.
     private var mayRelease: Bool = false
     var outcomes: DeferredOutcomes = DeferredOutcomes()
+    /// Commands wait for their locks as they do for running commands.
+    package var parts: TransactionParts = TransactionParts()
 
     package init() {}
 
-    package var isIdle: Bool { running.isEmpty && waiting.isEmpty }
+    package var isIdle: Bool { running.isEmpty && waiting.isEmpty && parts.locks.isEmpty }
+    package var wantsStep: Bool { !running.isEmpty || mayRelease && !waiting.isEmpty }
     var isFull: Bool { running.count + waiting.count >= Self.countMax || byteCount >= Self.bytesMax }
 
     /// Collections that are being built, and have no key yet.
@@ -44,10 +47,10 @@ package struct DeferredCommands: Sendable {
         running.contains { isConcerned($0.footprint) } || isConcerned(waitingFootprint)
     }
 
-    func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) }
-    func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } }
-    func use(_ key: Key) -> Bool { !isIdle && contains { $0.uses(key) } }
-    package func write(_ key: Key) -> Bool { !isIdle && contains { $0.writes(key) } }
+    func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) || parts.locks.overlap(footprint) }
+    func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.use(range) }
+    func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
+    package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
     /// Which deferred commands a read has to wait for.
     package enum Wait: Sendable {
@@ -74,13 +77,29 @@ package struct DeferredCommands: Sendable {
         case .count: return changeKeySet(of: .first, wait)
         case .databaseSizes: return changeKeySet(of: nil, wait)
         case .read(let wait as AwaitElements) where wait.isHint: return false
+        case .part: return false
         default:
             let footprint = Footprint(.query(query))
-            return wait == .runningWriters ? running.contains { $0.footprint.overlaps(footprint) } : overlap(footprint)
+            guard wait == .runningWriters else { return overlap(footprint) }
+            return running.contains { $0.footprint.overlaps(footprint) } || parts.locks.overlap(footprint)
         }
     }
 
+    /// For a query that is locked: whether it would wait for a transaction whose decision is overdue.
+    package func stall(_ query: Query, for wait: Wait) -> Bool {
+        parts.stall(wait == .users ? Footprint(query.keys.all, isExclusive: true) : Footprint(.query(query)))
+    }
+
+    /// Whether a coordinator's read has to be refused. Commands that wait for its own locks are not in its way.
+    func lock(_ read: PartRead) -> Bool {
+        guard !isIdle else { return false }
+        guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlap(read.footprint) }
+        return overlap(read.footprint.subtracting(held.locks))
+    }
+
+    /// The leader makes such reads wait for the transactions across shards that are prepared when they arrive (`KeyListReads`).
     private func changeKeySet(of database: Database?, _ wait: Wait) -> Bool {
+        guard !running.isEmpty else { return false }
         if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.footprint.writes(in: database) } }
         // Otherwise a bulk load would keep such reads waiting until its end.
         let growing = Set(running.compactMap(\.grownKey))
@@ -111,13 +130,14 @@ package struct DeferredCommands: Sendable {
         mayRelease = true
     }
 
-    /// Begins the waiting commands that overlap no earlier one, in their order. `turn` returns nil if the step has no more room.
-    mutating func beginWaiting(_ turn: (inout DeferredCommand) throws -> Bool?) rethrows {
+    /// Begins the waiting commands that overlap no earlier one, in their order. `turn` returns nil if the step has no more room. It also gets those
+    /// that `TransactionParts.stall`, to refuse them.
+    mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts) throws -> Bool?) rethrows {
         guard exchange(&mayRelease, with: false) else { return }
         waitingFootprint = Footprint()
         for var command in exchange(&waiting, with: []) {
-            if !mayRelease, !overlap(command.footprint) {
-                let isFinished = try turn(&command)
+            if !mayRelease, !overlap(command.footprint) || command.command.session != .none && parts.stall(command.footprint) {
+                let isFinished = try turn(&command, &parts)
                 mayRelease = isFinished == nil
                 if isFinished == true {
                     byteCount -= command.command.byteCount
@@ -126,6 +146,12 @@ package struct DeferredCommands: Sendable {
             }
             keep(command)
         }
+    }
+
+    /// A transaction has given up locks. It may have passed waiting commands, so those must not see an earlier time than it has.
+    mutating func unlocked(at time: UInt64) {
+        for index in waiting.indices { waiting[index].progress.time = time }
+        mayRelease = true
     }
 
     /// For each command its outcome, which is `deferred` until it has finished. Nil if the shard knows nothing of it.
@@ -184,6 +210,8 @@ package struct DeferredCommands: Sendable {
 }
 
 extension DeferredCommands: Hashable {
-    package static func == (left: DeferredCommands, right: DeferredCommands) -> Bool { left.checksums == right.checksums }
+    package static func == (left: DeferredCommands, right: DeferredCommands) -> Bool {
+        left.checksums == right.checksums && left.parts == right.parts
+    }
     package func hash(into hasher: inout Hasher) { hasher.combine(checksums) }
 }

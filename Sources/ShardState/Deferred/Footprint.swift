@@ -1,14 +1,21 @@
 import Commands
-import Rows
+package import Rows
 
 /// What commands read and write. Two commands may change places unless their footprints overlap.
-struct Footprint: Sendable {
-    private var reads: Set<Key> = []
-    private var writes: Set<Key> = []
+package struct Footprint: Hashable, Sendable {
+    private(set) var reads: Set<Key> = []
+    private(set) var writes: Set<Key> = []
     /// A bit for each database that those keys lie in.
-    private var databases: (read: UInt32, written: UInt32) = (0, 0)
+    private var databases: Databases = Databases()
     /// A bit for each database of which any key may be concerned.
-    private var wholeDatabases: (read: UInt32, written: UInt32) = (0, 0)
+    private var wholeDatabases: Databases = Databases()
+
+    private struct Databases: Hashable {
+        var read: UInt32 = 0
+        var written: UInt32 = 0
+
+        mutating func formUnion(_ other: Databases) { (read, written) = (read | other.read, written | other.written) }
+    }
 
     private static let allDatabases: UInt32 = .max
     /// It stands for collections that have no key yet. `RESTORE` builds one from no other key, so a flush may find all databases empty but
@@ -17,7 +24,15 @@ struct Footprint: Sendable {
 
     init() {}
 
-    init(_ command: Command) { add(command) }
+    package init(_ command: Command) { add(command) }
+
+    package init(_ keys: some Sequence<Key>, isExclusive: Bool) { for key in keys { if isExclusive { write(key) } else { read(key) } } }
+
+    package static func allKeys(isExclusive: Bool) -> Footprint {
+        var footprint: Footprint = Footprint()
+        footprint.wholeDatabases = Databases(read: allDatabases, written: isExclusive ? allDatabases : 0)
+        return footprint
+    }
 
     private static func bit(_ database: Database) -> UInt32 { 1 << UInt32(database.number) }
 
@@ -33,6 +48,7 @@ struct Footprint: Sendable {
         case .query(let query):
             if command.concernsAllKeys { wholeDatabases.read = Self.allDatabases }
             for key in query.keys.all { read(key) }
+        case .mutation(.twoPhase(let step)): formUnion(step.footprint)
         case .mutation: break
         }
     }
@@ -46,12 +62,12 @@ struct Footprint: Sendable {
         }
     }
 
-    private mutating func read(_ key: Key) {
+    mutating func read(_ key: Key) {
         reads.insert(key)
         databases.read |= Self.bit(Database(of: key))
     }
 
-    private mutating func write(_ key: Key) {
+    mutating func write(_ key: Key) {
         writes.insert(key)
         databases.written |= Self.bit(Database(of: key))
     }
@@ -59,11 +75,32 @@ struct Footprint: Sendable {
     mutating func formUnion(_ other: Footprint) {
         reads.formUnion(other.reads)
         writes.formUnion(other.writes)
-        databases = (databases.read | other.databases.read, databases.written | other.databases.written)
-        wholeDatabases = (wholeDatabases.read | other.wholeDatabases.read, wholeDatabases.written | other.wholeDatabases.written)
+        databases.formUnion(other.databases)
+        wholeDatabases.formUnion(other.wholeDatabases)
     }
 
-    func overlaps(_ other: Footprint) -> Bool { changes(other) || other.changes(self) }
+    /// What is left to lock for a transaction that has the locks `held`.
+    func subtracting(_ held: Footprint) -> Footprint {
+        var rest: Footprint = Footprint()
+        for key in reads where !held.uses(key) { rest.read(key) }
+        for key in writes where !held.writes(key) { rest.write(key) }
+        let own: Databases = held.wholeDatabases
+        rest.wholeDatabases = Databases(
+            read: wholeDatabases.read & ~(own.read | own.written), written: wholeDatabases.written & ~own.written)
+        return rest
+    }
+
+    /// The keys that it names, in no order.
+    package var keys: [Key] { Array(reads.union(writes)) }
+
+    var namesAllKeys: Bool { wholeDatabases == Databases() }
+
+    /// Ascending. A lock without a key is on whole databases.
+    package var locks: [(key: Key?, isExclusive: Bool)] {
+        (usesWholeDatabase ? [(nil, wholeDatabases.written != 0)] : []) + keys.sorted { $0.precedes($1) }.map { ($0, writes.contains($0)) }
+    }
+
+    package func overlaps(_ other: Footprint) -> Bool { changes(other) || other.changes(self) }
 
     /// Whether it may write something that `other` reads or writes.
     private func changes(_ other: Footprint) -> Bool {
@@ -72,7 +109,7 @@ struct Footprint: Sendable {
             || !writes.isDisjoint(with: other.writes) || !writes.isDisjoint(with: other.reads)
     }
 
-    func uses(_ key: Key) -> Bool {
+    package func uses(_ key: Key) -> Bool {
         (wholeDatabases.read | wholeDatabases.written) & Self.bit(Database(of: key)) != 0 || writes.contains(key) || reads.contains(key)
     }
 
@@ -80,7 +117,7 @@ struct Footprint: Sendable {
 
     var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written) & ~Self.drafts != 0 }
 
-    func uses(_ range: KeyBounds) -> Bool {
+    package func uses(_ range: KeyBounds) -> Bool {
         usesWholeDatabase || writes.contains(where: range.contains)
             || reads.contains(where: range.contains)
     }
@@ -90,6 +127,24 @@ struct Footprint: Sendable {
 
     /// Whether it may change more than one key.
     var writesSeveral: Bool { writes.count > 1 || wholeDatabases.written != 0 }
+}
+
+/// The byte form: the lists of the keys that it reads and that it writes, each ascending; the bits of the whole databases that it reads and
+/// that it writes, each u32.
+extension Footprint: ByteForm {
+    package var byteCount: Int { [reads, writes].joined().reduce(16) { $0 + $1.count + 3 } }
+
+    package func write(to writer: inout ByteWriter) {
+        for keys in [reads, writes] { writer.write(list: keys.sorted { $0.precedes($1) }) }
+        writer.write(wholeDatabases.read)
+        writer.write(wholeDatabases.written)
+    }
+
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        for key in try reader.readList() { read(key) }
+        for key in try reader.readList() { write(key) }
+        wholeDatabases = Databases(read: try reader.read(), written: try reader.read())
+    }
 }
 
 extension Mutation {

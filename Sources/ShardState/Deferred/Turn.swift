@@ -9,6 +9,8 @@ package enum Turn {
     case finished(CommandID, Outcome)
     /// The reads of this command are too long for the log. A replica that needs their outcome answers them from a copy of the present rows.
     case read(LongRead)
+    /// The shard's part of a transaction across shards has changed. Nil if it is gone.
+    case part(TransactionID, OpenTransaction?)
 }
 
 /// A transaction that only reads, with the state in which the log has placed it.

@@ -20,6 +20,8 @@ package struct KeyBounds: Hashable, Sendable {
         return other.upper.map { !upper.precedes($0) } ?? false
     }
 
+    func overlaps(_ other: KeyBounds) -> Bool { contains(other.lower) || other.contains(lower) }
+
     /// The keys below `other` and those above it, where there are any.
     package func subtracting(_ other: KeyBounds) -> [KeyBounds] {
         var parts: [KeyBounds] = []

@@ -100,6 +100,12 @@ package struct KeyTransfers: Hashable, Sendable {
 
     package func serves(_ key: [UInt8]) -> Bool { all.allSatisfy { $0.serves(key) } }
 
+    /// Whether the shard still has all of these keys that it has ever served.
+    func serves(_ ranges: [KeyBounds]) -> Bool {
+        ranges.isEmpty
+            || !isArriving && !all.contains { $0.receiver != nil && $0.stage > .copying && ranges.contains(where: $0.keys.overlaps) }
+    }
+
     /// The same as ranges, ascending.
     package var servedRanges: [KeyBounds] {
         all.reduce([.all]) { ranges, transfer in

@@ -89,16 +89,7 @@ extension KeyTransfers {
             try rows.put(key, collection, expiry: expiresAt.map { .at($0) } ?? .never, slot: slot)
         case .elements(let key, let changes):
             guard var collection = try existing(key, rows) else { return false }
-            for change in changes {
-                let old = try rows.element(at: change.subkey, of: collection.id)
-                collection.hash &-= old.map { Element.checksum(change.subkey, $0) } ?? 0
-                if let value = change.value {
-                    collection.hash &+= Element.checksum(change.subkey, value)
-                    try rows.putElement(value, at: change.subkey, of: collection.id)
-                } else if old != nil {
-                    try rows.removeElement(at: change.subkey, of: collection.id)
-                }
-            }
+            for change in changes { try rows.change(change.subkey, to: change.value, in: &collection) }
             // Keeps the key's modified slot. A change of elements also changes the key's row, and the former shard resends that row.
             try rows.put(key, collection, expiry: .unchanged, slot: try rows.state(of: key)?.modifiedSlot ?? slot)
         }

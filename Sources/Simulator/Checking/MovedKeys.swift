@@ -28,10 +28,9 @@ struct MovedKeys: Sendable {
         for row in table.rows.rows where transfer.keys.contains(row.key) {
             // A collection has another number in each shard.
             let collection: Collection? = row.kind.flatMap { Collection(kind: $0, bytes: row.value) }
-            let all: ElementRange = ElementRange(from: [0], to: [255])
             contents[row.key] = Content(
                 value: collection.map { Array("\($0.kind) \($0.count) \($0.details)".utf8) } ?? row.value,
-                elements: collection.map { table.rows.elements(in: all, of: $0.id, limit: .max) } ?? [], expiresAt: row.expiresAt)
+                elements: collection.map { table.rows.elements(in: .all, of: $0.id, limit: .max) } ?? [], expiresAt: row.expiresAt)
         }
     }
 

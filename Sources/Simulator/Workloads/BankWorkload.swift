@@ -8,7 +8,13 @@ final class BankWorkload: NodeWorkload {
     private var kind: Kind { Kind.allCases[variant % Kind.allCases.count] }
     private let accounts = ["x", "y", "z"]
 
-    private func key(_ account: String) -> String { space.key(kind == .strings ? account : "accounts") }
+    private func key(_ account: String) -> String {
+        guard kind == .strings else { return space.key("accounts") }
+        return space.key(account, family: isSpread ? (accounts.firstIndex(of: account) ?? 0) % space.run.plan.familyCount : nil)
+    }
+
+    /// The accounts lie in several families, and so come into several shards.
+    private var isSpread: Bool { kind == .strings && variant >= 3 }
     private var keys: [String] { kind == .strings ? accounts.map(key) : [key("")] }
 
     private func read(_ account: String) -> [String] {
@@ -33,7 +39,7 @@ final class BankWorkload: NodeWorkload {
 
     override func start() {
         // The second transfer restores the value, so only its history shows that it has changed.
-        space.repeating { [self] program, connection in
+        space.repeating(needsNewestLevel: isSpread) { [self] program, connection in
             let (pair, amount) = (accounts.shuffled(using: &program.random), 1 + program.random.below(9))
             for sign in [1, -1] {
                 _ = try connection.send(Request(.transaction, keys: keys, [add(pair[0], -sign * amount), add(pair[1], sign * amount)]))
@@ -94,6 +100,7 @@ final class BankWorkload: NodeWorkload {
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
+        guard !isSpread || space.run.hasNewestLevel() else { return }
         try check(space.connection(program, at: node).insist(Request(.transaction, keys: keys, accounts.map(read))), program)
     }
 }

@@ -22,15 +22,15 @@ final class FlushWorkload: NodeWorkload {
         }
     }
 
-    /// Returns whether it is done. A split may come between `MULTI` and `EXEC`, but only while the cluster has one shard.
+    /// Returns whether it is done. A split may come between `MULTI` and `EXEC`.
     private func flush(_ connection: ClientConnection, _ program: Program) throws -> Bool {
         let flush = Request(keyless: ["FLUSHDB"])
-        guard space.run.plan.maps[space.run.epoch].shards.count == 1, program.random.isTrue(perMille: 200) else {
+        guard program.random.isTrue(perMille: 200) else {
             return try connection.send(flush).isDone
         }
-        guard try connection.send([Request(keyless: ["MULTI"]), flush.expecting("CROSSSHARD")]).allSatisfy(\.isDone) else { return false }
+        guard try connection.send([Request(keyless: ["MULTI"]), flush]).allSatisfy(\.isDone) else { return false }
         try program.sleep(milliseconds: 0...4_000)
-        let response = try connection.send(Request(keyless: ["EXEC"]).expecting("CROSSSHARD"), mayConnect: false)
+        let response = try connection.send(Request(keyless: ["EXEC"]), mayConnect: false)
         return response.value.words == ["OK"]
     }
 

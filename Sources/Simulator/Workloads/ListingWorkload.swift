@@ -9,20 +9,20 @@ final class ListingWorkload: NodeWorkload {
         "#redis.call('KEYS', '*')", "redis.call('DBSIZE')", "#redis.call('SCAN', 0, 'COUNT', 4000)[2]",
     ]
 
-    /// A script that lists keys runs only while the cluster has one shard. That one keeps the first family.
     override init(_ space: Keyspace, variant: Int) {
-        super.init(Keyspace(run: space.run, family: 0, database: WorkloadKind.listingDatabase, name: space.name), variant: variant)
+        super.init(
+            Keyspace(run: space.run, family: space.family, database: WorkloadKind.listingDatabase, name: space.name), variant: variant)
     }
 
     override func start() {
         for key in keys {
             space.repeating(needsNewestLevel: true) { [self] program, connection in
-                guard space.run.plan.maps[space.run.epoch].shards.count == 1 || program.random.isTrue(perMille: 100) else { return }
+                guard space.run.plan.maps[space.run.epoch].shards.count == 1 || program.random.isTrue(perMille: 300) else { return }
                 // Clients that wait for the same moment race for the lock.
                 try program.sleep(.milliseconds(200 - Int64(program.now.nanoseconds / 1_000_000 % 200)))
                 let source = "if \(program.random.pick(Self.counts)) > 0 then return 0 end redis.call('SET', KEYS[1], 1) return 1"
                 let response = try connection.send(
-                    Request(script: source, keys: [key], features: [.allKeys, .string]).expecting("CROSSSHARD"))
+                    Request(script: source, keys: [key], features: [.allKeys, .string]))
                 guard response.value.number == 1 || response.fate == .unknown else { return }
                 try program.sleep(milliseconds: 0...50)
                 try check(connection.send(Request(["EXISTS"] + keys)), program)

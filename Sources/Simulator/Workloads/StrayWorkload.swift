@@ -1,6 +1,6 @@
 import RESP
 
-/// Scripts read a key of another family than the one that they name. They fail once the families are in different shards. Such a refusal must
+/// Scripts read a key of another family than the one that they name. They run across shards once the families are apart. That must
 /// not change where the node looks for the named key.
 final class StrayWorkload: NodeWorkload {
     private var keys: [String] = []
@@ -21,7 +21,8 @@ final class StrayWorkload: NodeWorkload {
     }
 
     private func stray(from named: String, to used: String) -> Request {
-        Request(.script, keys: [named], [["GET", used]]).expecting("CROSSSHARD")
+        let request: Request = Request(.spanningScript, keys: [named], [["GET", used]])
+        return space.run.hasNewestLevel() ? request : request.expecting("CROSSSHARD")
     }
 
     private func check(_ response: Response, _ key: String, _ program: Program) throws {

@@ -29,7 +29,7 @@ final class WatchWorkload: NodeWorkload {
         let command = program.random.pick([["SET", marker, "1"], ["SET", marker, "1"], ["PFADD", marker, "1"]])
         var request = Request(command, command[0] == "SET" && program.random.isTrue(perMille: 500) ? .scriptInTransaction : .transaction)
         request.features = [.watch]
-        request.expectedErrors = family == space.family ? [] : ["CROSSSHARD"]
+
         markers.append(marker)
         let response = try connection.send(request, mayConnect: false)
         try program.expect(!response.isDone, "watch: \(changes) came after WATCH, and the transaction for \(marker) has happened")

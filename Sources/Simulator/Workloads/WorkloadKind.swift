@@ -46,13 +46,15 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
+    case spans, tokens
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
 
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
-        let weighted: [WorkloadKind] = [.appends, .jobs, .jobs] + allCases.filter { $0 != .values && $0 != .sizes && $0 != .bulk }
+        let weighted: [WorkloadKind] =
+            [.appends, .jobs, .jobs, .spans, .spans, .tokens] + allCases.filter { $0 != .values && $0 != .sizes && $0 != .bulk }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let kinds =
             [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
@@ -84,6 +86,8 @@ enum WorkloadKind: String, CaseIterable {
         case .messages: MessageWorkload(space, variant: variant)
         case .feeds: FeedWorkload(space, variant: variant)
         case .bulk: BulkWorkload(space, variant: variant)
+        case .spans: SpanningWorkload(space, variant: variant)
+        case .tokens: TokenWorkload(space, variant: variant)
         }
     }
 }

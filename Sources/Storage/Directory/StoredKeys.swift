@@ -59,7 +59,9 @@ package struct StoredKeys: Sendable {
         switch mutation {
         case .transaction(let transaction):
             transaction.writes.flatMap { keys(writtenBy: .write($0)) }
-        case .write(.other(is DeleteKeys)), .write(.other(is GetAndDelete)), .write(.other(is DeleteIfEqual)), .removeExpired, .watchAbsent:
+        case .twoPhase(.prepare(let prepare)): keys(writtenBy: .transaction(prepare.transaction))
+        case .twoPhase, .write(.other(is DeleteKeys)), .write(.other(is GetAndDelete)), .write(.other(is DeleteIfEqual)), .removeExpired,
+            .watchAbsent:
             []
         default: mutation.keys.all
         }

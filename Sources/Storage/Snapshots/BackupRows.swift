@@ -33,7 +33,7 @@ package final class BackupRows {
             try stored.holdPresentState()
             // The backup may have been taken in the middle of a long command.
             var slot: UInt64 = state.appliedUpTo.rawValue
-            while !machine.deferred.isIdle {
+            while machine.deferred.wantsStep {
                 slot += 1
                 let step: SessionCommand = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: .max))
                 _ = try machine.apply(step, slot: slot, stamp: state.stamp.rawValue, to: &rows)

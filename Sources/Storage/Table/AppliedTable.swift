@@ -12,6 +12,7 @@ struct TableBatch: Sendable {
     let sessions: SessionChanges
     let absentKeys: [(checksum: UInt64, version: UInt64?)]
     let deferred: [DeferredCommands.Record]
+    let parts: TransactionParts.Changes
     /// All of them, if they have changed.
     let libraries: [FunctionLibrary]?
     /// The same.
@@ -32,6 +33,7 @@ struct AppliedTable: ~Copyable {
         /// Those in the file.
         fileprivate var writtenAbsentKeys: AbsentKeys
         fileprivate var writtenDeferred: [UInt64: UInt64]
+        fileprivate var writtenParts: TransactionParts.Written
         fileprivate var writtenLibraries: FunctionLibraries
         fileprivate var writtenTransfers: KeyTransfers
         /// Applied and in no batch yet.
@@ -54,6 +56,7 @@ struct AppliedTable: ~Copyable {
     /// The absent keys that are in the file, or in the batch being written.
     private var writtenAbsentKeys: AbsentKeys
     private var writtenDeferred: [UInt64: UInt64]
+    private var writtenParts: TransactionParts.Written
     private var writtenLibraries: FunctionLibraries
     private var writtenTransfers: KeyTransfers
     private var schedule: BatchSchedule
@@ -83,7 +86,8 @@ struct AppliedTable: ~Copyable {
         let stored = StoredRows(path: path, isMapped: isRollingForward, vfs: medium.vfs)
         let memory = Memory(
             state: state, machine: machine, rows: OverlaidRows.Memory(state), rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo),
-            writtenAbsentKeys: machine.absentKeys, writtenDeferred: machine.deferred.checksums, writtenLibraries: machine.libraries,
+            writtenAbsentKeys: machine.absentKeys, writtenDeferred: machine.deferred.checksums,
+            writtenParts: TransactionParts.Written(machine.deferred.parts), writtenLibraries: machine.libraries,
             writtenTransfers: machine.transfers)
         self.init(path: path, memory, over: stored, limits: medium.limits, hashEvery: hashEvery)
         if isRollingForward { schedule.isStarting() }
@@ -123,7 +127,9 @@ struct AppliedTable: ~Copyable {
         rowsHashes = memory.rowsHashes
         writtenAbsentKeys = memory.writtenAbsentKeys
         writtenDeferred = memory.writtenDeferred
+        writtenParts = memory.writtenParts
         turns = TurnRecorder(node: memory.state.owner.node)
+        turns.owesAllParts = !memory.machine.deferred.parts.all.isEmpty
         writtenLibraries = memory.writtenLibraries
         writtenTransfers = memory.writtenTransfers
     }
@@ -133,7 +139,8 @@ struct AppliedTable: ~Copyable {
         invariant(!isBatchUnderWay, "what is on its way to the file is not left behind")
         return Memory(
             state: state, machine: machine, rows: rows.memory, recentHashes: recentHashes, rowsHashes: rowsHashes,
-            writtenAbsentKeys: writtenAbsentKeys, writtenDeferred: writtenDeferred, writtenLibraries: writtenLibraries,
+            writtenAbsentKeys: writtenAbsentKeys, writtenDeferred: writtenDeferred, writtenParts: writtenParts,
+            writtenLibraries: writtenLibraries,
             writtenTransfers: writtenTransfers,
             entryCount: schedule.entryCount,
             byteCount: schedule.byteCount)
@@ -163,9 +170,12 @@ struct AppliedTable: ~Copyable {
 
     /// Whether there are deferred commands, and memory for their next step. Nil if that has not changed since the last call.
     mutating func takeWantsStep() -> Bool? {
-        let wants = !machine.deferred.isIdle && (!isBatchUnderWay || schedule.hasRoomForSteps(valueBytes: rows.memory.changes.valueBytes))
+        let wants = machine.deferred.wantsStep && (!isBatchUnderWay || schedule.hasRoomForSteps(valueBytes: rows.memory.changes.valueBytes))
         return exchange(&reportedWantsStep, with: wants) == wants ? nil : wants
     }
+
+    /// Nil if no part of a transaction across shards has changed since the last call.
+    func takePartChanges() -> PartChanges? { turns.takePartChanges(all: machine.deferred.parts.all.map(\.open)) }
 
     /// More entries or queries than these are worth waking a thread.
     static let briefCountMax = 16
@@ -279,7 +289,9 @@ struct AppliedTable: ~Copyable {
 
     /// Nil if the read is long, and has to wait for another one.
     private func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
-        if machine.deferred.lock(query, for: time.wait) { return .failed(.locked) }
+        if machine.deferred.lock(query, for: time.wait) {
+            return .failed(machine.deferred.stall(query, for: time.wait) ? .undecided : .locked)
+        }
         guard query.isOfClient else { return try rows.answer(query, at: time, machine) }
         rows.effort.countMax = rows.effort.count + Self.longReadTurns * readWorkMax
         defer { rows.effort.countMax = .max }
@@ -419,7 +431,8 @@ struct AppliedTable: ~Copyable {
         let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
         return TableBatch(
             rows: changes, obsolete: obsolete, sessions: machine.takeSessionChanges(), absentKeys: absentKeys,
-            deferred: machine.deferred.takeChanges(since: &writtenDeferred), libraries: libraries,
+            deferred: machine.deferred.takeChanges(since: &writtenDeferred),
+            parts: machine.deferred.parts.takeChanges(since: &writtenParts), libraries: libraries,
             transfers: transfers, state: state)
     }
 
@@ -435,6 +448,7 @@ struct AppliedTable: ~Copyable {
         backlog = other.takeBacklog()
         waitingReads = other.waitingReads
         (turns, reportedWantsStep) = (other.turns, other.reportedWantsStep)
+        turns.owesAllParts = true
         flushes = other.flushes
         schedule.takesOver(from: other.schedule)
     }

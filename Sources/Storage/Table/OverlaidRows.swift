@@ -24,6 +24,7 @@ struct OverlaidRows: Rows {
         fileprivate(set) var hidesFile = false
         fileprivate(set) var time: UInt64
         var ends = ElementEnds()
+        fileprivate var made: MadeKeys
         /// Nil until the leader first asks which rows expire.
         var expiring: ExpiryQueue?
 
@@ -32,6 +33,7 @@ struct OverlaidRows: Rows {
             others = state.others
             largestID = state.largestID
             changes = RowChanges(after: state.largestID)
+            made = MadeKeys(after: state.largestID)
             hash = state.rowsHash
             time = state.time
         }
@@ -82,6 +84,10 @@ struct OverlaidRows: Rows {
     mutating func reserveCollection() -> UInt64 {
         memory.largestID += 1
         return memory.largestID
+    }
+
+    func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool {
+        memory.made.mayContain(keys.map(HashedKey.init), after: id, through: largestID)
     }
 
     /// Turns change tracking on or off.
@@ -260,6 +266,7 @@ struct OverlaidRows: Rows {
         memory.hash = memory.hash &- (found?.checksum ?? 0) &+ checksum
         if found == nil {
             memory.largestID = id
+            memory.made.add(hashed, id: id)
             // The addition wraps, so that a count that a disk has changed does not end the process here.
             memory.count &+= 1
             memory.others.add(1, of: key)

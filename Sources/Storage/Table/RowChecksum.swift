@@ -42,11 +42,18 @@ package enum RowChecksum {
 
     static func of(deferred id: UInt64, _ bytes: [UInt8]) -> UInt64 { Checksum.combine(Checksum.of(bytes), id) }
 
+    static func of(part bytes: [UInt8]) -> UInt64 { Checksum.of(bytes, seed: 2) }
+
+    /// 0 for a table that has no floor yet.
+    static func of(floor: UInt64) -> UInt64 { floor == 0 ? 0 : Checksum.combine(3, floor) }
+
     /// The table's hash. `rowsHash` is the sum over the rows of its keys.
     package static func of(_ machine: StateMachine, over rowsHash: UInt64) -> UInt64 {
         let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
         let deferred = machine.deferred.checksums.reduce(absentKeys) { $0 &+ Checksum.combine($1.value, $1.key) }
-        let sessions = machine.sessions.records.reduce(deferred) { $0 &+ of($1) }
+        let parts: TransactionParts = machine.deferred.parts
+        let withParts: UInt64 = parts.all.reduce(deferred &+ of(floor: parts.floor)) { $0 &+ of(part: $1.bytes) }
+        let sessions = machine.sessions.records.reduce(withParts) { $0 &+ of($1) }
         let libraries = machine.libraries.all.reduce(sessions) { $0 &+ of($1) }
         return machine.transfers.all.reduce(libraries) { $0 &+ of($1) }
     }

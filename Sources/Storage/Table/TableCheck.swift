@@ -36,6 +36,7 @@ enum TableCheck {
             }
             if try AbsentKeyRows.rows(connection) == nil { problems.append(AbsentKeyRows.damage) }
             if try DeferredRows.rows(connection) == nil { problems.append(DeferredRows.damage) }
+            if try PartRows.rows(connection) == nil { problems.append(PartRows.damage) }
             if try LibraryRows.rows(connection) == nil { problems.append(LibraryRows.damage) }
             if try TransferRows.rows(connection) == nil { problems.append(TransferRows.damage) }
         }

@@ -108,7 +108,8 @@ struct TableFile: ~Copyable {
     static func machine(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> StateMachine {
         let records = try SessionRows.read(connection, path)
         let absentKeys = try AbsentKeyRows.read(connection, path)
-        let deferred = try DeferredRows.read(connection, path)
+        var deferred = try DeferredRows.read(connection, path)
+        deferred.parts = try PartRows.read(connection, path)
         let libraries = try LibraryRows.read(connection, path)
         let transfers = try TransferRows.read(connection, path)
         do throws(CodingError) {
@@ -163,6 +164,7 @@ struct TableFile: ~Copyable {
             try sessions.write(batch.sessions)
             try AbsentKeyRows.write(batch.absentKeys, connection)
             try DeferredRows.write(batch.deferred, connection)
+            try PartRows.write(batch.parts, connection)
             if let libraries = batch.libraries { try LibraryRows.write(libraries, connection) }
             if let transfers = batch.transfers { try TransferRows.write(transfers, connection) }
             try batch.state.update(with: updateState)

@@ -200,6 +200,7 @@ package final class TableStore: TablePort, Sendable {
         let after = table.perform { (table) throws(StorageError) in
             var after = TableFollowUp()
             try body(&table, &after)
+            if let parts = table.takePartChanges() { after.events.append(.parts(parts)) }
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
             after.batch = table.dueBatch()
             // The batch does not count any more, so memory has room again.
@@ -291,6 +292,8 @@ package final class TableStore: TablePort, Sendable {
         _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) -> Int {
         var pending: [Query] = []
+        // The replica has to know the transactions that are open at this read.
+        if let parts = table.takePartChanges() { after.events.append(.parts(parts)) }
         let answers = try table.answers(queries, at: time, pending: &pending)
         if !pending.isEmpty { after.events.append(.pendingQueries(pending)) }
         after.events.append(.answers(answers))

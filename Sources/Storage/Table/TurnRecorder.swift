@@ -14,6 +14,10 @@ final class TurnRecorder {
     /// For each running write, by its slot: the last key whose events it has caused. They come only once.
     private var notified: [UInt64: Key] = [:]
 
+    private var parts: [TransactionID: OpenTransaction?] = [:]
+    /// The replica knows nothing of the parts that this table has begun with.
+    var owesAllParts: Bool = false
+
     init(node: NodeID) { self.node = node }
 
     func record(_ turn: Turn, _ rows: inout OverlaidRows) throws {
@@ -22,6 +26,7 @@ final class TurnRecorder {
             let changes = rows.takeChanges(of: mutation, notified: notified[slot])
             notified[slot] = isLast ? nil : changes?.changes.last?.key ?? notified[slot]
             if let changes { late.append(AppliedCommand(changes)) }
+        case .part(let id, let open): parts[id] = .some(open)
         case .finished(let id, let outcome): late.append(AppliedCommand(id, late: outcome))
         case .read(let read):
             guard isAnswering, isNeeded(read.command), try !longReads.add({ _ in .logged(read) }, over: rows, at: nil) else { return }
@@ -32,6 +37,12 @@ final class TurnRecorder {
     /// A node with a table answers its own reads. The leader has given those of any other node a lower limit, and may be this one.
     private func isNeeded(_ read: SessionCommand) -> Bool {
         read.session.node == node.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax
+    }
+
+    func takePartChanges(all: @autoclosure () -> [OpenTransaction]) -> PartChanges? {
+        guard owesAllParts || !parts.isEmpty else { return nil }
+        let changed: [TransactionID: OpenTransaction?] = exchange(&parts, with: [:])
+        return exchange(&owesAllParts, with: false) ? PartChanges(all: all()) : PartChanges(changed)
     }
 
     func moveLate(to outcomes: inout [AppliedCommand]) { if !late.isEmpty { outcomes += exchange(&late, with: []) } }

@@ -151,6 +151,7 @@ final class EncodingService: CommandService {
         case .command(.mutation(.procedure)): completion(.failed(.unavailable("no scripts")))
         case .command(let command): completion(reply(to: command))
         case .localQuery(let query): completion(reply(to: .query(query)))
+        case .strayed: completion(.failed(.crossShard("there is one shard")))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             completion(reply(to: .query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database))))
         case .count: completion(reply(to: .query(.count)))
@@ -161,7 +162,7 @@ final class EncodingService: CommandService {
     }
 
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) { completion(.done) }
-    func refusal(ofTogether keys: [[UInt8]]) -> ServiceFailure? { nil }
+    func placement(of keys: [[UInt8]]) -> KeyPlacement { .oneShard }
     func featureLevel(of key: [UInt8]?) -> UInt16 { .max }
     func hasTable(for key: [UInt8]) -> Bool { true }
     func reportChanges(_ isWanted: Bool) {}

@@ -1,0 +1,125 @@
+package import Rows
+
+/// Makes a key what a command across shards has made of it. No client sends this: the coordinator has run the command on rows that it has
+/// read, and the shard has checked that they are unchanged (docs/protocol.md, "Transactions across shards").
+package struct PutRow: WriteOperation {
+    /// The numbers are those of the codes.
+    enum Form: UInt8, CaseIterable {
+        case removed = 140
+        case string = 141
+        case collection = 142
+    }
+
+    /// A commit can stop between two writes, so no write has more elements.
+    private static let elementsMax: Int = 512
+
+    var form: Form = .removed
+    var key: Key = []
+    /// In milliseconds since 1970; 0 for never.
+    var expiresAt: UInt64 = 0
+    var kind: Collection.Kind = .hash
+    /// The collection takes the place of whatever the key has.
+    var isNew: Bool = false
+    var count: UInt64 = 0
+    var details: [Int64] = []
+    /// Each event's letter and name, with a space between two.
+    var eventText: Bytes = []
+    /// This many of `strings` are the subkeys of elements that go.
+    var removedCount: UInt32 = 0
+    /// After those, the subkey and the value of each element that is written. For a string, its value.
+    var strings: [Bytes] = [[]]
+
+    /// The writes that turn a key's former row into the staged one. `formerID` is the collection that the key has had, if that is still there.
+    package static func all(for key: Key, in rows: StagedRows, formerID: UInt64?, events: [KeyEvent]) throws -> [PutRow] {
+        var first: PutRow = PutRow(key: key, eventText: Bytes(events.map { "\($0.letter)\($0.name)" }.joined(separator: " ").utf8))
+        let state: KeyState? = try rows.state(of: key)
+        first.expiresAt = state?.expiresAt ?? 0
+        switch try rows.content(of: key, state) {
+        case nil: return [first]
+        case .string(let value):
+            (first.form, first.strings) = (.string, [value])
+            return [first]
+        case .collection(let collection):
+            (first.form, first.kind, first.isNew) = (.collection, collection.kind, collection.id != formerID)
+            (first.count, first.details) = (collection.count, collection.details.map { Int64(bitPattern: $0) })
+            return first.slices(of: first.isNew ? try elements(of: collection, in: rows) : rows.changedElements(of: collection.id))
+        }
+    }
+
+    private static func elements(of collection: Collection, in rows: StagedRows) throws -> [(key: Bytes, value: Bytes?)] {
+        var (all, range): ([(key: Bytes, value: Bytes?)], ElementRange) = ([], .all)
+        while case let page = try rows.elements(in: range, of: collection.id, limit: min(64 + all.count, 16_384)), let last = page.last {
+            all += page.map { ($0.subkey, $0.value) }
+            range = range.following(last.subkey)
+        }
+        return all
+    }
+
+    /// Only the last one has the key's expiry, which may have passed.
+    private func slices(of changes: [(key: Bytes, value: Bytes?)]) -> [PutRow] {
+        stride(from: 0, to: max(changes.count, 1), by: Self.elementsMax).map { start in
+            var slice: PutRow = self
+            let part: ArraySlice<(key: Bytes, value: Bytes?)> = changes.dropFirst(start).prefix(Self.elementsMax)
+            slice.strings = part.filter { $0.value == nil }.map(\.key)
+            slice.removedCount = UInt32(slice.strings.count)
+            for case (let subkey, let value?) in part { slice.strings += [subkey, value] }
+            if start > 0 { (slice.isNew, slice.eventText) = (false, []) }
+            if part.endIndex < changes.count { slice.expiresAt = 0 }
+            return slice
+        }
+    }
+
+    package var code: OperationCode { .collection(form.rawValue, level: 3) }
+    package var variants: [PutRow] { Form.allCases.map { PutRow(form: $0) } }
+    package var name: String { form == .removed ? "remove key" : form == .string ? "put string" : "put elements" }
+    package var onlyRemoves: Bool { form == .removed || form == .collection && !isNew && strings.count == removedCount }
+
+    package mutating func operands(_ coder: inout OperandCoder) {
+        coder.key(&key, .write)
+        coder.number(&expiresAt)
+        coder.choice(&kind)
+        coder.flag(&isNew)
+        coder.number(&count)
+        coder.number(&removedCount)
+        coder.numbers(&details)
+        coder.string(&eventText)
+        coder.strings(&strings)
+        coder.require(expiresAt <= Int64.max, "when a key expires")
+        coder.require(form == .collection ? removedCount <= strings.count : strings.count == 1, "the contents of a row")
+    }
+
+    package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
+        let expiry: Expiry = expiresAt == 0 ? .never : .at(expiresAt)
+        switch form {
+        case .removed: _ = try rows.remove(key)
+        case .string: try rows.put(key, strings[0], expiry: expiry, slot: context.slot)
+        case .collection:
+            if isNew { _ = try rows.remove(key) }
+            guard var collection = isNew ? Collection(kind: kind, id: rows.nextCollection) : try rows.collection(of: key, kind) else {
+                return .failed(.noSuchKey)
+            }
+            for subkey in strings.prefix(Int(removedCount)) { try rows.change(subkey, to: nil, in: &collection) }
+            for index in stride(from: Int(removedCount), to: strings.count - 1, by: 2) {
+                try rows.change(strings[index], to: strings[index + 1], in: &collection)
+            }
+            (collection.count, collection.details) = (count, details.map { UInt64(bitPattern: $0) })
+            try rows.put(key, collection, expiry: expiry, slot: context.slot)
+        }
+        return .done
+    }
+
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+        progress.room -= strings.reduce(0) { $0 + Work.write + Work.ofBytes($1.count) }
+        return try apply(to: &rows, in: context)
+    }
+
+    package func events(for key: Key) -> [KeyEvent] {
+        String(decoding: eventText, as: UTF8.self).split(separator: " ").compactMap { text in
+            text.first.map { KeyEvent(String(text.dropFirst()), $0) }
+        }
+    }
+
+    package func events(forRemoved key: Key) -> [KeyEvent] { events(for: key) }
+
+    package func text(_ quoted: Quoting) -> String { "\(name) \(quoted(key))" + (form == .string ? " \(quoted(strings[0]))" : "") }
+}

@@ -1,0 +1,73 @@
+/// Shards as of the ends of their logs, and those that write into them.
+protocol LogState: Hashable {
+    associatedtype Event: CustomStringConvertible
+
+    var events: [Event] { get }
+    mutating func carryOut(_ event: Event) throws
+    /// Throws a `Violation`.
+    func check() throws
+}
+
+/// Tries every order in which two logs can apply the commands of a protocol between their shards.
+package struct LogExploration {
+    package struct Result {
+        package let outcome: Exploration.Outcome
+        package let stateCount: Int
+        package let depth: Int
+        package let transitions: Int
+    }
+
+    package static var all: [LogExploration] { [split(attempts: 3, writes: 2), commit(recoveries: 2)] }
+
+    package let name: String
+    package let summary: String
+    private let search: (_ statesMax: Int) throws -> Result
+
+    /// See docs/protocol.md, "Moving keys".
+    package static func split(attempts: Int, writes: Int) -> LogExploration {
+        LogExploration(
+            name: "split", summary: "two keys move to a new shard; \(attempts) attempts overlap, and clients write \(writes) times"
+        ) {
+            try search(from: SplitState(attempts: attempts, writes: writes), statesMax: $0)
+        }
+    }
+
+    /// See docs/protocol.md, "Transactions across shards".
+    package static func commit(recoveries: Int) -> LogExploration {
+        LogExploration(name: "commit", summary: "two transactions write a key in each of two shards, beside \(recoveries) recoveries") {
+            try search(from: CommitState(recoveries: recoveries), statesMax: $0)
+        }
+    }
+
+    package func run(statesMax: Int) throws -> Result { try search(statesMax) }
+
+    /// Searches breadth first, so the way to a violation is a shortest one.
+    private static func search<State: LogState>(from first: State, statesMax: Int) throws -> Result {
+        var (states, seen, transitions): ([State], Set<State>, Int) = ([first], [first], 0)
+        // For each state after the first, how the search has reached it.
+        var origins: [(parent: Int, event: State.Event)] = []
+        func events(to state: Int) -> [State.Event] { state == 0 ? [] : events(to: origins[state - 1].parent) + [origins[state - 1].event] }
+        func result(_ outcome: Exploration.Outcome) -> Result {
+            Result(outcome: outcome, stateCount: states.count, depth: events(to: origins.count).count, transitions: transitions)
+        }
+        var current = 0
+        while current < states.count {
+            guard states.count <= statesMax else { return result(.notComplete("more than \(statesMax) states")) }
+            do {
+                try states[current].check()
+            } catch let violation as Violation {
+                return result(.violated(Counterexample(violation, after: events(to: current).map(\.description))))
+            }
+            for event in states[current].events {
+                var next = states[current]
+                try next.carryOut(event)
+                transitions += 1
+                guard seen.insert(next).inserted else { continue }
+                states.append(next)
+                origins.append((current, event))
+            }
+            current += 1
+        }
+        return result(.complete)
+    }
+}

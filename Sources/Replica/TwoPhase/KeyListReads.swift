@@ -1,0 +1,54 @@
+import Commands
+import ShardState
+
+/// Makes a leader's reads of all keys wait for the transactions across shards that were prepared when they came. Such a transaction may have
+/// been acknowledged. Later ones are not waited for: a busy shard always has some.
+final class KeyListReads {
+    private let recovery: TransactionRecovery
+    private let read: (Query, QueryID) -> Void
+    private let deliver: (ReplicaAnswer) -> Void
+    /// Those that the table answers for the first time, and `changeCount` at their arrival.
+    private var reading: [QueryID: (query: Query, changeCount: Int)] = [:]
+    private var waiting: [(id: QueryID, query: Query, awaited: [TransactionID])] = []
+    private var changeCount: Int = 0
+
+    init(_ recovery: TransactionRecovery, read: @escaping (Query, QueryID) -> Void, deliver: @escaping (ReplicaAnswer) -> Void) {
+        (self.recovery, self.read, self.deliver) = (recovery, read, deliver)
+    }
+
+    /// The table may not have applied all that is chosen yet. So the first answer counts only if no part has changed, and none is undecided.
+    func begin(_ query: Query, for id: QueryID) {
+        guard !waiting.contains(where: { $0.id == id }), reading.updateValue((query, changeCount), forKey: id) == nil else { return }
+        read(query, id)
+    }
+
+    /// Returns true if the read has to be repeated.
+    func takes(_ answer: ReplicaAnswer) -> Bool {
+        guard !reading.isEmpty else { return false }
+        if case .readRefused(let id, _) = answer { reading[id] = nil }
+        guard case .read(let id, _) = answer, let first = reading.removeValue(forKey: id) else { return false }
+        let awaited: [TransactionID] = recovery.undecided
+        guard first.changeCount != changeCount || !awaited.isEmpty else { return false }
+        waiting.append((id, first.query, awaited))
+        release()
+        return true
+    }
+
+    func partsChanged() {
+        changeCount += 1
+        release()
+    }
+
+    private func release() {
+        for next in exchange(&waiting, with: []) {
+            let states: [OpenTransaction.State] = next.awaited.compactMap(recovery.state)
+            if states.contains(.stalled) {
+                deliver(.read(next.id, .failed(.undecided)))
+            } else if states.contains(.prepared) {
+                waiting.append(next)
+            } else {
+                read(next.query, next.id)
+            }
+        }
+    }
+}

@@ -1,0 +1,36 @@
+package import Commands
+package import Rows
+package import ShardState
+
+/// Runs a command, a transaction or a script whose keys lie in several shards, at the client's node.
+package protocol SpanningPort: AnyObject {
+    /// Calls `completion` once, on the caller's thread. Nil if `rows` has refused a read.
+    func run(_ command: Command, rows: any SpanningRows, completion: @escaping (SpanningResult?) -> Void)
+}
+
+/// The rows of all shards. They may be of a state that never existed, so no result counts before the coordinator has checked them. To be
+/// called on the coordinator's thread. A completion gets nil if the attempt has failed.
+package protocol SpanningRows: AnyObject {
+    func find(_ keys: [Key], completion: @escaping ([SpanningRow]?) -> Void)
+    /// As in `ProcedureRows`.
+    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
+}
+
+package struct SpanningRow: Sendable {
+    /// Nil if the key does not exist. No two collections of a run have the same number, whichever shards they are from.
+    package let row: FoundRow?
+    /// That of the key's shard when it was read.
+    package let time: UInt64
+    /// All elements of a small collection, ascending.
+    package let elements: [Element]?
+
+    package init(row: FoundRow?, time: UInt64, elements: [Element]?) { (self.row, self.time, self.elements) = (row, time, elements) }
+}
+
+package struct SpanningResult: Sendable {
+    package let outcome: Outcome
+    /// Each concerns one key, or is a flush.
+    package let writes: [AnyWrite]
+
+    package init(outcome: Outcome, writes: [AnyWrite]) { (self.outcome, self.writes) = (outcome, writes) }
+}

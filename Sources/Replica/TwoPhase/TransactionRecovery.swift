@@ -1,0 +1,169 @@
+import Commands
+package import Paxos
+import Rows
+package import ShardState
+import Sharding
+
+/// A transaction that has had a part in a shard for longer than its coordinator should need.
+package struct OverdueTransaction: Hashable, Sendable {
+    package let open: OpenTransaction
+    /// Since this replica has known of it.
+    package let age: TimeSpan
+    /// The participants that have not answered the leader.
+    package let awaited: [String]
+}
+
+/// Knows a replica's parts of transactions across shards. At the leader it ends those that their coordinators have left
+/// (docs/protocol.md, "Transactions across shards").
+final class TransactionRecovery {
+    private struct Part {
+        var open: OpenTransaction
+        let since: Instant
+        /// The distant future while a round is under way.
+        var dueAt: Instant
+        var awaited: Set<String> = []
+    }
+
+    /// A coordinator that lives needs a few round trips. Recovery is safe at any time, and may only cost it another attempt.
+    private static let patience: TimeSpan = .milliseconds(1000)
+    private static let interval: TimeSpan = .milliseconds(100)
+    private static let retryDelay: TimeSpan = .milliseconds(250)
+
+    private let shard: String
+    private let timing: any TimingPort
+    /// Commands wait for a decision at most about this long.
+    private let waitMax: TimeSpan
+    private let executor: (ShardID) -> (any CommandExecutor)?
+    private var parts: [TransactionID: Part] = [:]
+    private var stalling: Set<TransactionID> = []
+    /// When `tick` next has something to do.
+    private(set) var deadline: Instant = .distantFuture
+
+    init(shard: String, timing: any TimingPort, requestTimeout: TimeSpan, executor: @escaping (ShardID) -> (any CommandExecutor)?) {
+        (self.shard, self.timing, self.executor) = (shard, timing, executor)
+        waitMax = max(requestTimeout / 2, Self.patience * 2)
+    }
+
+    func state(of id: TransactionID) -> OpenTransaction.State? { parts[id]?.open.state }
+
+    /// Those that may have been committed, and that the table does not show yet.
+    var undecided: [TransactionID] { parts.values.filter(\.open.isUndecided).map(\.open.id) }
+
+    /// Oldest first.
+    var overdue: [OverdueTransaction] {
+        let now: Instant = timing.now
+        return parts.values.filter { $0.open.isUndecided && now - $0.since >= Self.patience }
+            .sorted { ($0.since, $0.open.id) < ($1.since, $1.open.id) }
+            .map { OverdueTransaction(open: $0.open, age: now - $0.since, awaited: $0.awaited.sorted()) }
+    }
+
+    /// Whether a proposal would newly lock keys that a script or a hand-over waits for. One transaction after the other would never leave them free.
+    func bars(_ command: Bytes, keys: @autoclosure () -> [Key], ranges: @autoclosure () -> [KeyBounds]) -> Bool {
+        guard SessionCommand.takesLocks(command) else { return false }
+        let (keys, ranges): ([Key], [KeyBounds]) = (keys(), ranges())
+        guard !keys.isEmpty || !ranges.isEmpty, case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation else {
+            return false
+        }
+        let locks: Footprint = step.footprint
+        return step.id.flatMap(state) == nil && (keys.contains(where: locks.uses) || ranges.contains(where: locks.uses))
+    }
+
+    func changed(_ changes: PartChanges) {
+        if changes.isComplete { parts = parts.filter { changes.parts[$0.key] != nil } }
+        let now: Instant = timing.now
+        for (id, open) in changes.parts {
+            guard let open else {
+                parts[id] = nil
+                continue
+            }
+            if parts[id]?.open.isUndecided == true, open.isUndecided {
+                parts[id]?.open = open
+            } else {
+                let wait: TimeSpan = open.state == .locked ? .milliseconds(Int64(open.milliseconds)) : Self.patience
+                parts[id] = Part(open: open, since: now, dueAt: now + wait)
+            }
+        }
+    }
+
+    func tick(isLeader: Bool) {
+        guard isLeader, !parts.isEmpty else { return deadline = .distantFuture }
+        let now: Instant = timing.now
+        guard deadline == .distantFuture || now >= deadline else { return }
+        deadline = now + Self.interval
+        let due: [Part] = parts.values.filter { $0.dueAt <= now || $0.open.state == .prepared && now - $0.since >= waitMax }
+        for part in due.sorted(by: { $0.open.id < $1.open.id }) {
+            if part.open.state == .prepared, now - part.since >= waitMax { stall(part.open.id) }
+            if part.dueAt <= now { recover(part.open) }
+        }
+    }
+
+    private func stall(_ id: TransactionID) {
+        guard stalling.insert(id).inserted else { return }
+        send(.stall(id), to: shard) { [weak self] _ in self?.stalling.remove(id) }
+    }
+
+    private func recover(_ open: OpenTransaction) {
+        parts[open.id]?.dueAt = .distantFuture
+        let others: [String] = open.participants.map(\.shard).filter { $0 != shard }
+        switch open.state {
+        // An abort might meet a prepare that has come meanwhile.
+        case .locked: round(.ask(open.id), for: open, at: [shard]) { _ in }
+        case .prepared, .stalled: ask(others, about: open)
+        case .committed:
+            round(.commit(open.id, open.participants), for: open, at: others) { [weak self] outcomes in
+                guard let self, outcomes.count == others.count else { return }
+                send(.forget([open.id]), to: shard) { _ in }
+            }
+        }
+    }
+
+    private func ask(_ others: [String], about open: OpenTransaction) {
+        var votes: Votes = Votes(on: open.id, of: open.participants.map(\.shard))
+        votes.add(.prepared(slot: open.slot, outcomes: nil), of: shard)
+        round(.ask(open.id), for: open, at: others) { [weak self] outcomes in
+            for (name, outcome) in outcomes { votes.add(Vote(outcome), of: name) }
+            guard let decision = votes.decision else { return }
+            for participant in open.participants { self?.send(decision, to: participant.shard) { _ in } }
+        }
+    }
+
+    /// `then` gets the outcomes of the shards that have applied the command. If the part stays as it is, another round follows.
+    private func round(
+        _ command: TwoPhaseCommand, for open: OpenTransaction, at shards: [String], then: @escaping ([String: Outcome]) -> Void
+    ) {
+        var (outcomes, missingCount): ([String: Outcome], Int) = ([:], shards.count)
+        let finish: () -> Void = { [weak self] in
+            guard let self else { return }
+            if parts[open.id]?.dueAt == .distantFuture { parts[open.id]?.dueAt = timing.now + Self.retryDelay }
+            then(outcomes)
+        }
+        parts[open.id]?.awaited = Set(shards)
+        for name in shards {
+            send(command, to: name) { [weak self] reply in
+                if case .outcome(let outcome) = reply {
+                    outcomes[name] = outcome
+                    self?.parts[open.id]?.awaited.remove(name)
+                }
+                missingCount -= 1
+                if missingCount == 0 { finish() }
+            }
+        }
+        if shards.isEmpty { finish() }
+    }
+
+    private func send(_ command: TwoPhaseCommand, to name: String, completion: @escaping (ServiceReply) -> Void) {
+        // This node's map may be older than the coordinator's.
+        guard let executor = executor(ShardID(name: name)) else { return completion(.failed(.unavailable("there is no such shard"))) }
+        executor.execute(.mutation(.twoPhase(command)), isLocal: false, completion: completion)
+    }
+
+    /// An operator decides in this shard alone, since another participant is lost for good.
+    func decide(_ id: TransactionID, commits: Bool, completion: @escaping (AdministrationReply) -> Void) {
+        guard let open = parts[id]?.open, open.state == .stalled else {
+            return completion(.error("no transaction \(id) is waiting in \(shard): decree status names those that are"))
+        }
+        send(commits ? .commit(id, open.participants) : .abort(id), to: shard) { reply in
+            if case .failed(let failure) = reply { completion(.refused(failure.errorText)) } else { completion(.done) }
+        }
+    }
+}

@@ -1,0 +1,38 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+
+/// A blocked client's wait for keys of several shards. It waits in the queue of each shard's leader, until one of them answers.
+struct SplitWait {
+    /// `wait` is nil if the client has stopped waiting.
+    private var parts: [(ordinal: Int, wait: AwaitElements?, stop: StopAwaiting)] = []
+
+    /// Nil for any other command. `ordinals` names the owning shard of each key.
+    init?(_ command: Command, ordinals: [Int]) {
+        let whole: AwaitElements? = command.operation as? AwaitElements
+        guard let arrival = whole?.arrival ?? (command.operation as? StopAwaiting)?.arrival else { return nil }
+        let keys: [Key] = command.keys.all
+        for (ordinal, positions) in Dictionary(grouping: ordinals.indices, by: { ordinals[$0] }).sorted(by: { $0.key < $1.key }) {
+            var wait: AwaitElements? = whole
+            wait?.keys = positions.map { keys[$0] }
+            if case .entries(let ids)? = whole?.awaited { wait?.awaited = .entries(positions.map { ids[$0] }) }
+            parts.append((ordinal, wait, StopAwaiting(keys: positions.map { keys[$0] }, arrival: arrival)))
+        }
+    }
+
+    /// `shards` are by ordinal.
+    func execute(at shards: [any CommandExecutor], completion: @escaping (ServiceReply) -> Void) {
+        var isAnswered: Bool = false
+        for part in parts where !isAnswered || part.wait == nil {
+            shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
+                guard !exchange(&isAnswered, with: true) else { return }
+                // The other leaders would keep elements for a client that does not hear of them.
+                for other in parts where other.wait != nil && other.ordinal != part.ordinal {
+                    shards[other.ordinal].execute(.query(.read(other.stop)), isLocal: false) { _ in }
+                }
+                completion(reply)
+            }
+        }
+    }
+}

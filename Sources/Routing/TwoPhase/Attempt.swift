@@ -1,0 +1,117 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+
+/// Why an attempt has not finished its command. Unless it is `final`, nothing has happened.
+enum Setback {
+    /// Another command has changed or locked a key.
+    case conflict
+    /// A shard does not have the keys, takes no locks at the moment, or wants a higher number.
+    case again(ServiceReply)
+    case final(ServiceReply)
+
+    init(_ reply: ServiceReply) {
+        switch reply {
+        case .outcome(.failed(.conflict)): self = .conflict
+        case .keysElsewhere, .failed(.busy): self = .again(reply)
+        default: self = .final(reply)
+        }
+    }
+}
+
+/// One identity's locks and prepares. It ends with `commit`, or with `release`.
+final class Attempt {
+    typealias Part = (transaction: Transaction, ranges: [KeyBounds])
+
+    let id: TransactionID
+    let layout: ShardLayout
+    private let coordinator: Coordinator
+    /// The shards that may have its locks, and have promised nothing.
+    private var locked: [String] = []
+
+    init(_ coordinator: Coordinator) { (self.coordinator, id, layout) = (coordinator, coordinator.nextID(), coordinator.layout()) }
+
+    private var links: ShardLinks { coordinator.links }
+
+    var hasLocks: Bool { !locked.isEmpty }
+
+    /// Waits for each shard's locks in the order of the names, so that no two transactions wait for each other.
+    func lock(_ locks: [String: Footprint], for time: TimeSpan, completion: @escaping (Setback?) -> Void) {
+        guard let shard = locks.keys.min(), let footprint = locks[shard] else { return completion(nil) }
+        locked.append(shard)
+        links.write(.lock(id, footprint, milliseconds: UInt32(clamping: Int64(time.milliseconds))), to: shard) { [self] reply in
+            guard reply == .outcome(.done) else { return completion(setback(reply.ofLoggedRead)) }
+            lock(locks.filter { $0.key != shard }, for: time, completion: completion)
+        }
+    }
+
+    /// For an attempt that has sent no prepare.
+    func release() { abort(in: exchange(&locked, with: [])) }
+
+    private func abort(in shards: [String]) { for shard in shards { links.write(.abort(id), to: shard) { _ in } } }
+
+    private func setback(_ reply: ServiceReply) -> Setback {
+        guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return Setback(reply) }
+        coordinator.pass(floor: floor)
+        return .again(.outcome(.failed(.conflict)))
+    }
+
+    /// Prepares all parts at once. `committed` gets each part's outcomes. With `mayWait`, the last shard's part may wait for its keys.
+    func commit(
+        _ parts: [String: Part], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void, failed: @escaping (Setback) -> Void
+    ) {
+        let participants: [String] = parts.keys.sorted()
+        let waiting: String? = mayWait && locked.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
+        abort(in: locked.filter { parts[$0] == nil })
+        var (votes, outcomes): (Votes, [String: [Outcome]]) = (Votes(on: id, of: participants), [:])
+        var (answered, doubt): ([String], ServiceReply?) = ([], nil)
+        for case (let shard, let part?) in participants.map({ ($0, parts[$0]) }) {
+            let prepare: PrepareRequest = PrepareRequest(
+                id: id, participants: participants, mayWait: shard == waiting, ranges: part.ranges, transaction: part.transaction)
+            links.write(.prepare(prepare), to: shard) { [self] reply in
+                let (vote, wasDecided): (Vote?, Bool) = (Self.vote(in: reply), votes.decision != nil)
+                if let vote { votes.add(vote, of: shard) } else { doubt = reply }
+                if case .prepared(_, let own)? = vote { outcomes[shard] = own }
+                // An abort must not pass its prepare, so each shard gets it after its answer.
+                let mayHaveLocks: Bool = if case .prepared? = vote { true } else { vote == nil || locked.contains(shard) }
+                answered.append(mayHaveLocks ? shard : "")
+                switch votes.decision {
+                case .commit(_, let slots)?: finish(parts, slots, outcomes, committed: committed, failed: failed)
+                case _?:
+                    abort(in: (wasDecided ? answered.suffix(1) : answered[...]).filter { !$0.isEmpty })
+                    if !wasDecided { failed(setback(reply)) }
+                case nil: if answered.count == participants.count, let doubt { failed(.final(doubt)) }
+                }
+            }
+        }
+    }
+
+    /// Nil if the prepare may have been applied.
+    private static func vote(in reply: ServiceReply) -> Vote? {
+        switch reply {
+        case .outcome(let outcome): Vote(outcome)
+        case .failed(let failure): failure.isDefinite ? .conflict : nil
+        }
+    }
+
+    /// Only the outcomes of a long part wait for its commit.
+    private func finish(
+        _ parts: [String: Part], _ slots: [PreparedSlot], _ known: [String: [Outcome]], committed: @escaping ([String: [Outcome]]) -> Void,
+        failed: @escaping (Setback) -> Void
+    ) {
+        var (outcomes, isLost): ([String: [Outcome]], Bool) = (known, false)
+        coordinator.decisions.commit(id, slots, keys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all }) {
+            shard, reply in
+            guard known[shard] == nil, !isLost else { return }
+            guard case .outcome(.transaction(let own?)) = reply else {
+                isLost = true
+                return failed(.final(.failed(.indeterminate("the command has happened, and the reply of shard \(shard) is lost"))))
+            }
+            outcomes[shard] = own
+            if outcomes.count == parts.count { committed(outcomes) }
+        }
+        if known.count == parts.count { committed(known) }
+    }
+}

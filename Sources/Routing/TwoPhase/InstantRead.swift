@@ -1,0 +1,50 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+
+/// Reads several shards as of one instant, without an entry in any log: it reads all, and then checks that none has changed.
+struct InstantRead {
+    typealias Answers = [String: PartAnswer]
+
+    let links: ShardLinks
+    let failed: (Setback) -> Void
+
+    /// A shard that is much farther than the others is read between their reads and their checks, and needs no check itself.
+    func read(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
+        let byDistance: [String] = reads.keys.sorted { (links.readTime(of: $0), $0) < (links.readTime(of: $1), $1) }
+        let next: TimeSpan = byDistance.dropLast().last.map(links.readTime) ?? .zero
+        let last: String? = byDistance.last.flatMap { next * 2 <= links.readTime(of: $0) ? $0 : nil }
+        let near: [String: PartRead] = reads.filter { $0.key != last }
+        ask(near) { first in
+            ask(reads.filter { $0.key == last }) { second in
+                var checks: [String: PartRead] = near
+                for (shard, answer) in first {
+                    checks[shard]?.since = answer.moment
+                    checks[shard]?.transaction = Transaction(conditions: near[shard]?.transaction.conditions ?? [], commands: [])
+                }
+                ask(checks) { third in
+                    guard first.allSatisfy({ third[$0.key]?.stamps == $0.value.stamps }) else { return failed(.conflict) }
+                    then(first.merging(second) { $1 })
+                }
+            }
+        }
+    }
+
+    /// Asks all at once. Every stamp of the answers is there.
+    func ask(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
+        let sorted: [(key: String, value: PartRead)] = reads.sorted { $0.key < $1.key }
+        gather(sorted.count) { index, done in
+            links.read(sorted[index].value, at: sorted[index].key, completion: done)
+        } then: { replies in
+            var answers: Answers = [:]
+            for ((shard, read), reply) in zip(sorted, replies) {
+                guard case .outcome(let outcome) = reply, let answer = PartAnswer(outcome, to: read) else { return failed(Setback(reply)) }
+                guard !answer.stamps.contains(nil) else { return failed(.conflict) }
+                answers[shard] = answer
+            }
+            then(answers)
+        }
+    }
+}

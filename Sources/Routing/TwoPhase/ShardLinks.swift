@@ -1,0 +1,70 @@
+import Commands
+import Paxos
+import Replica
+import ShardState
+
+/// A coordinator's way to the shards, by their names. It never follows keys to another shard: a recovery has to ask where the prepare went.
+final class ShardLinks {
+    private struct Link {
+        var takesPart: Bool = false
+        var openCount: Int = 0
+        /// Since then requests have been open, and none has had an outcome.
+        var silentSince: Instant?
+        var readTime: TimeSpan = .zero
+    }
+
+    /// A prepare for a shard that is down keeps the other shards' keys locked until it is back. So a silent shard has to answer a read first.
+    private static let silenceMax: TimeSpan = .milliseconds(500)
+
+    private let clock: RouterClock
+    private let executor: (String) -> (any CommandExecutor)?
+    private var links: [String: Link] = [:]
+
+    init(clock: RouterClock, executor: @escaping (String) -> (any CommandExecutor)?) { (self.clock, self.executor) = (clock, executor) }
+
+    /// How long its last read has taken.
+    func readTime(of shard: String) -> TimeSpan { links[shard]?.readTime ?? .zero }
+
+    func write(_ command: TwoPhaseCommand, to shard: String, completion: @escaping (ServiceReply) -> Void) {
+        send(.mutation(.twoPhase(command)), to: shard, completion: completion)
+    }
+
+    func read(_ read: PartRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
+        let sentAt: Instant = clock.now()
+        send(.query(.part(read)), to: shard) { [self] reply in
+            links[shard]?.readTime = clock.now() - sentAt
+            if case .outcome(.integer) = reply { return completion(.belowLevel) }
+            if case .outcome = reply { links[shard]?.takesPart = true }
+            completion(reply)
+        }
+    }
+
+    /// Calls `completion` with nil once the shards are known to take part in transactions, and to answer.
+    func check(_ shards: [String], completion: @escaping (ServiceReply?) -> Void) {
+        let now: Instant = clock.now()
+        let doubted: [String] = shards.filter { shard in
+            let takesPart: Bool = links[shard]?.takesPart == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.third.rawValue
+            return !takesPart || links[shard]?.silentSince.map { now - $0 > Self.silenceMax } ?? false
+        }
+        gather(doubted.count) { index, done in
+            read(PartRead(), at: doubted[index], completion: done)
+        } then: { replies in
+            completion(replies.first { if case .failed = $0 { true } else { false } })
+        }
+    }
+
+    private func send(_ command: Command, to shard: String, completion: @escaping (ServiceReply) -> Void) {
+        guard let executor = executor(shard) else { return completion(.failed(.unavailable("this node is stopping: nothing happened"))) }
+        var link: Link = links[shard] ?? Link()
+        (link.openCount, link.silentSince) = (link.openCount + 1, link.silentSince ?? clock.now())
+        links[shard] = link
+        executor.execute(command, isLocal: false) { [self] reply in
+            links[shard]?.openCount -= 1
+            if case .outcome = reply {
+                let since: Instant? = links[shard]?.openCount == 0 ? nil : clock.now()
+                links[shard]?.silentSince = since
+            }
+            completion(reply)
+        }
+    }
+}

@@ -1,0 +1,72 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+
+/// A transaction that is cut into one part for each shard, since no shard's commands need another shard's keys.
+struct ShardParts {
+    private enum Source {
+        /// The outcome of this command of a shard's part.
+        case one(shard: String, index: Int)
+        case split(SplitCommand, [(shard: String, index: Int)])
+    }
+
+    private var conditions: [String: [WatchedKey]] = [:]
+    private var commands: [String: [Command]] = [:]
+    /// For each command of the whole.
+    private var sources: [Source] = []
+
+    /// Nil if a command reads in one shard what it needs in another, or if no shard owns a key.
+    init?(_ whole: Transaction, _ layout: ShardLayout) {
+        for watched in whole.conditions {
+            guard let shard = layout.holder(of: watched.key) else { return nil }
+            conditions[shard, default: []].append(watched)
+        }
+        for command in whole.commands {
+            guard let source = add(command, layout) else { return nil }
+            sources.append(source)
+        }
+    }
+
+    private mutating func add(_ command: Command, _ layout: ShardLayout) -> Source? {
+        if command.write?.isFlush == true { return layout.ranges.keys.sorted().map { append(command, to: $0) }.last.map(Source.one) }
+        let keys: [Key] = command.keys.all
+        let holders: [String] = keys.compactMap(layout.holder)
+        guard holders.count == keys.count, let first = holders.first, command.operation?.hasKeyPatterns != true else { return nil }
+        guard holders.contains(where: { $0 != first }) else { return .one(shard: first, index: append(command, to: first).index) }
+        let names: [String] = Set(holders).sorted()
+        if let set = command.operation as? SetStrings, !set.onlyIfAbsent {
+            let pairs: [String: [SetStrings.Pair]] = Dictionary(grouping: zip(holders, set.pairs), by: \.0).mapValues { $0.map(\.1) }
+            return names.map { append(.mutation(.write(SetStrings(pairs: pairs[$0] ?? []))), to: $0) }.last.map(Source.one)
+        }
+        let numbers: [String: Int] = Dictionary(uniqueKeysWithValues: zip(names, names.indices))
+        guard let split = SplitCommand(command, keys: keys, ordinals: holders.compactMap { numbers[$0] }) else { return nil }
+        return .split(split, split.parts.map { append($0.command, to: names[$0.ordinal]) })
+    }
+
+    private mutating func append(_ command: Command, to shard: String) -> (shard: String, index: Int) {
+        commands[shard, default: []].append(command)
+        return (shard, (commands[shard]?.count ?? 1) - 1)
+    }
+
+    var transactions: [String: Transaction] {
+        Dictionary(
+            uniqueKeysWithValues: Set(conditions.keys).union(commands.keys).map {
+                ($0, Transaction(conditions: conditions[$0] ?? [], commands: commands[$0] ?? []))
+            })
+    }
+
+    /// The outcomes of the whole transaction's commands. Nil if a shard's do not fit its part.
+    func merged(_ outcomes: [String: [Outcome]]) -> [Outcome]? {
+        guard commands.allSatisfy({ outcomes[$0.key]?.count == $0.value.count }) else { return nil }
+        func outcome(_ shard: String, _ index: Int) -> Outcome { outcomes[shard]?[index] ?? .done }
+        return sources.map { source in
+            switch source {
+            case .one(let shard, let index): return outcome(shard, index)
+            case .split(let split, let parts):
+                let all: [Outcome] = parts.map(outcome)
+                return if case .outcome(let merged) = split.merged(all.map(ServiceReply.outcome)) { merged } else { all[0] }
+            }
+        }
+    }
+}

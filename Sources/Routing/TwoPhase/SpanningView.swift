@@ -1,0 +1,237 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Sharding
+
+/// The shards as one attempt of a command reads them. It remembers what it has found, so that the prepares or a last read can check it.
+final class SpanningView: SpanningRows {
+    private struct Found {
+        let key: Key
+        /// As its shard has it.
+        let row: FoundRow?
+        let stamp: Int64?
+        let shown: SpanningRow
+    }
+
+    private struct Shard {
+        /// That of its first read.
+        let moment: PartRead.Moment
+        var premises: Premises
+        var found: [Found] = []
+    }
+
+    /// What one command may read of all shards together.
+    private static let bytesMax: Int = 128 << 20
+
+    private(set) var failure: Setback?
+    /// The keys that the command has asked for, also in vain.
+    private(set) var wantedKeys: [Key] = []
+    private(set) var listsKeys: Bool = false
+    private let attempt: Attempt
+    private let links: ShardLinks
+    /// The shard whose function libraries count.
+    private let librariesKey: Key?
+    private var shards: [String: Shard] = [:]
+    private var byKey: [Key: Found] = [:]
+    /// A run knows a collection by its index here, from 1.
+    private var collections: [(shard: String, id: UInt64, key: Key)] = []
+    private var readCount: Int = 0
+    private var byteCount: Int = 0
+
+    init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?) { (self.attempt, self.links, librariesKey) = (attempt, links, firstKey) }
+
+    private var layout: ShardLayout { attempt.layout }
+
+    // MARK: Reading
+
+    func find(_ keys: [Key], completion: @escaping ([SpanningRow]?) -> Void) {
+        var seen: Set<Key> = []
+        let missing: [Key] = keys.filter { byKey[$0] == nil && seen.insert($0).inserted }
+        wantedKeys += missing
+        guard let grouped = grouped(missing) else { return completion(nil) }
+        ask(grouped.mapValues { read(of: $0, wantsRows: true) }, orElse: { completion(nil) }) { [self] answers in
+            for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
+                for (index, key) in (grouped[shard] ?? []).enumerated() { remember(key, at: index, of: answer, shard) }
+            }
+            completion(keys.compactMap { byKey[$0]?.shown })
+        }
+    }
+
+    private func remember(_ key: Key, at index: Int, of answer: PartAnswer, _ shard: String) {
+        let row: FoundRow? = FoundRow(answer.rows[index].row)
+        var shown: FoundRow? = row
+        if case .collection(var collection)? = row?.content {
+            collections.append((shard, collection.id, key))
+            collection.id = UInt64(collections.count)
+            shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
+        }
+        let found: Found = Found(
+            key: key, row: row, stamp: answer.stamps[index],
+            shown: SpanningRow(row: shown, time: answer.moment.time, elements: [Element](answer.rows[index].elements)))
+        byKey[key] = found
+        shards[shard]?.found.append(found)
+    }
+
+    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+        switch query {
+        case .elements(let number, let range, let limit):
+            guard collections.indices.contains(Int(clamping: number) - 1) else { return completion(.values([])) }
+            let (shard, id, key) = collections[Int(number) - 1]
+            ask([shard: read(of: [key], .elements(of: id, range, limit: limit))], orElse: { completion(nil) }) { [self] answers in
+                guard answers[shard]?.stamps == [byKey[key]?.stamp] else { return fail(.conflict) { completion(nil) } }
+                completion(answers[shard]?.outcomes.first)
+            }
+        case .modifiedSlots(let keys): versions(of: keys, completion)
+        case .libraries:
+            let shard: String = librariesKey.flatMap(layout.holder) ?? layout.holder(at: 0)
+            ask([shard: read(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
+                let outcome: Outcome? = answers[shard]?.outcomes.first
+                rest(on: outcome, \.libraries, in: shard) ? completion(outcome) : fail(.conflict) { completion(nil) }
+            }
+        case .scan(let cursor, let count, let pattern, let kind, let database):
+            scan(
+                from: ScanCursor(rawValue: cursor), { .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database) },
+                completion)
+        case .randomKey(let seed, _):
+            list(query, in: layout.ranges) { outcomes in
+                let found: [Outcome]? = outcomes?.filter { $0 != .value(nil) }
+                completion(found.map { $0.isEmpty ? .value(nil) : $0[Int(seed % UInt64($0.count))] })
+            }
+        default: list(.databaseSizes, in: layout.ranges) { completion($0.map(Self.sum)) }
+        }
+    }
+
+    private func versions(of keys: [Key], _ completion: @escaping (Outcome?) -> Void) {
+        wantedKeys += keys
+        guard let grouped = grouped(keys) else { return completion(nil) }
+        ask(grouped.mapValues { read(of: [], .modifiedSlots(keys: $0)) }, orElse: { completion(nil) }) { answers in
+            var versions: [Key: Int64?] = [:]
+            for (shard, answer) in answers {
+                if case .integers(let own)? = answer.outcomes.first { versions.merge(zip(grouped[shard] ?? [], own)) { $1 } }
+            }
+            completion(.integers(keys.map { versions[$0] ?? nil }))
+        }
+    }
+
+    /// The keys of a shard that has not got them yet come with those of its source.
+    private func scan(from cursor: ScanCursor, _ page: (UInt64) -> Query, _ completion: @escaping (Outcome?) -> Void) {
+        let all: [ShardDescription] = layout.cluster.shards
+        guard cursor.ordinal < all.count else { return completion(.page(next: 0, keys: [])) }
+        let (name, following): (String, UInt64) = (
+            all[cursor.ordinal].name, cursor.ordinal + 1 < all.count ? ScanCursor(ordinal: cursor.ordinal + 1, after: 0)?.rawValue ?? 0 : 0
+        )
+        list(page(cursor.after), in: layout.ranges.filter { $0.key == name }) { outcomes in
+            guard let outcomes else { return completion(nil) }
+            guard case .page(let next, let keys)? = outcomes.first else { return completion(.page(next: following, keys: [])) }
+            completion(.page(next: next == 0 ? following : ScanCursor(ordinal: cursor.ordinal, after: next)?.rawValue ?? 0, keys: keys))
+        }
+    }
+
+    /// The outcomes come in the order of the shards' names.
+    private func list(_ query: Query, in ranges: [String: [KeyBounds]], _ completion: @escaping ([Outcome]?) -> Void) {
+        listsKeys = true
+        let reads: [String: PartRead] = ranges.mapValues { own in
+            var read: PartRead = read(of: [], .keySet, query)
+            read.ranges = own
+            return read
+        }
+        ask(reads, orElse: { completion(nil) }) { [self] answers in
+            guard answers.allSatisfy({ rest(on: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
+                return fail(.conflict) { completion(nil) }
+            }
+            completion(answers.sorted { $0.key < $1.key }.map { $0.value.outcomes[1] })
+        }
+    }
+
+    private static func sum(_ sizes: [Outcome]) -> Outcome {
+        var sums: [Int64] = Array(repeating: 0, count: Database.count)
+        for case .integers(let own) in sizes { for (index, size) in zip(sums.indices, own) { sums[index] &+= size ?? 0 } }
+        return .integers(sums)
+    }
+
+    /// Returns false if an earlier read has had another answer.
+    private func rest(on outcome: Outcome?, _ premise: WritableKeyPath<Premises, UInt64?>, in shard: String) -> Bool {
+        let digest: UInt64? = outcome.map(Premises.digest)
+        defer { shards[shard]?.premises[keyPath: premise] = digest }
+        return shards[shard]?.premises[keyPath: premise] ?? digest == digest
+    }
+
+    private func grouped(_ keys: [Key]) -> [String: [Key]]? {
+        guard let unowned = keys.first(where: { layout.holder(of: $0) == nil }) else {
+            return Dictionary(grouping: keys) { layout.holder(of: $0) ?? "" }
+        }
+        failure = .final(.failed(.noShard(unowned, in: layout.cluster)))
+        return nil
+    }
+
+    private func read(of keys: [Key], wantsRows: Bool = false, _ queries: Query...) -> PartRead {
+        var read: PartRead = PartRead()
+        (read.holder, read.keys, read.wantsRows) = (attempt.hasLocks ? attempt.id : nil, keys, wantsRows)
+        read.transaction = Transaction(conditions: [], commands: queries.map(Command.query))
+        return read
+    }
+
+    private func ask(_ reads: [String: PartRead], orElse: @escaping () -> Void, then: @escaping (InstantRead.Answers) -> Void) {
+        guard failure == nil else { return orElse() }
+        readCount += reads.count
+        InstantRead(links: links) { [self] in fail($0, orElse) }.ask(reads) { [self] answers in
+            for (shard, answer) in answers {
+                if shards[shard] == nil { shards[shard] = Shard(moment: answer.moment, premises: Premises(time: answer.moment.time)) }
+                byteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
+            }
+            let text: String = "a command across shards may read \(Self.bytesMax >> 20) MiB, and this one needs more: nothing happened"
+            byteCount <= Self.bytesMax ? then(answers) : fail(.final(.failed(.tooLarge(text))), orElse)
+        }
+    }
+
+    private func fail(_ setback: Setback, _ then: () -> Void) {
+        failure = failure ?? setback
+        then()
+    }
+
+    // MARK: Checking
+
+    /// For a run that has written nothing. `completion` gets nil if all that it has found was there at one instant.
+    func check(completion: @escaping (Setback?) -> Void) {
+        guard readCount > 1 else { return completion(nil) }
+        let ranges: [String: [KeyBounds]] = listsKeys ? layout.ranges : [:]
+        var checks: [String: PartRead] = [:]
+        for (name, shard) in shards {
+            var check: PartRead = shard.premises.keySet == nil ? read(of: []) : read(of: [], .keySet)
+            (check.keys, check.since, check.ranges) = (
+                shard.found.map(\.key), shard.moment, shard.premises.keySet == nil ? [] : ranges[name] ?? []
+            )
+            checks[name] = check
+        }
+        InstantRead(links: links, failed: completion).ask(checks) { [self] answers in
+            let isUnchanged: Bool = answers.allSatisfy { name, answer in
+                answer.stamps == shards[name]?.found.map(\.stamp)
+                    && answer.outcomes.first.map(Premises.digest) == shards[name]?.premises.keySet
+            }
+            completion(isUnchanged ? nil : .conflict)
+        }
+    }
+
+    /// What each shard has to prepare. Every key that is written has been read.
+    func parts(writing writes: [AnyWrite], watched: [WatchedKey]) -> [String: Attempt.Part] {
+        let ranges: [String: [KeyBounds]] = listsKeys || writes.contains(where: \.isFlush) ? layout.ranges : [:]
+        var commands: [String: [Command]] = [:]
+        for write in writes {
+            for name in write.isFlush ? Array(ranges.keys) : [layout.holder(of: write.firstKey) ?? ""] {
+                commands[name, default: []].append(.mutation(.write(write)))
+            }
+        }
+        let conditions: [String: [WatchedKey]] = Dictionary(grouping: watched) { layout.holder(of: $0.key) ?? "" }
+        var parts: [String: Attempt.Part] = [:]
+        for name in Set(shards.keys).union(commands.keys) {
+            let expected: [ExpectedRow] =
+                shards[name]?.found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } ?? []
+            let effects: Transaction = Transaction(
+                conditions: conditions[name] ?? [], expected: expected, commands: commands[name] ?? [], reply: [])
+            parts[name] = (effects.resting(on: shards[name]?.premises ?? Premises(time: 0)), ranges[name] ?? [])
+        }
+        return parts
+    }
+}

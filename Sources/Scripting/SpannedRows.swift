@@ -1,0 +1,59 @@
+import Commands
+import NIOCore
+import Paxos
+import Replica
+import Rows
+import ShardState
+
+/// The rows of all shards, for a thread that waits for their coordinator.
+final class SpannedRows: RowSource {
+    private let thread: any ScriptThread
+    private let eventLoop: any EventLoop
+    private let rows: NIOLoopBound<any SpanningRows>
+    private var known: [Key: SpanningRow] = [:]
+    /// The collections of which all elements are here.
+    private var whole: [UInt64: [Element]] = [:]
+
+    init(_ rows: NIOLoopBound<any SpanningRows>, on eventLoop: any EventLoop, thread: any ScriptThread) {
+        (self.rows, self.eventLoop, self.thread) = (rows, eventLoop, thread)
+    }
+
+    var featureLevel: UInt16 { FeatureLevel.third.rawValue }
+
+    func find(_ keys: [Key]) throws -> [FoundRow?] {
+        let missing: [Key] = keys.filter { known[$0] == nil }
+        if !missing.isEmpty {
+            guard let found: [SpanningRow] = thread.wait(on: eventLoop, { [rows] in rows.value.find(missing, completion: $0) }) else {
+                throw RowsUnavailable()
+            }
+            for (key, row) in zip(missing, found) {
+                known[key] = row
+                if case .collection(let collection)? = row.row?.content { whole[collection.id] = row.elements }
+            }
+        }
+        return keys.map { known[$0]?.row }
+    }
+
+    /// The shards' clocks may differ, and a TTL has to last by the clock of its key's shard. This also reads the command's keys together.
+    func time(for command: Command) throws -> UInt64? {
+        let keys: [Key] = command.usedKeys
+        _ = try find(keys)
+        return keys.first.flatMap { known[$0]?.time }
+    }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        guard let all = whole[collection] else { return [Element](try answer(.elements(of: collection, range, limit: limit))) ?? [] }
+        let found: [Element] = all.filter { !$0.subkey.precedes(range.lower) && $0.subkey.precedes(range.upper) }
+        return Array((range.isReversed ? found.reversed() : found).prefix(max(limit, 0)))
+    }
+
+    func answer(_ query: Query) throws -> Outcome {
+        guard let outcome: Outcome = thread.wait(on: eventLoop, { [rows] in rows.value.answer(query, completion: $0) }) else {
+            throw RowsUnavailable()
+        }
+        return outcome
+    }
+
+    /// Only time limits a procedure on its own thread.
+    func charge(_ steps: Int) {}
+}

@@ -1,0 +1,61 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+
+/// Carries out a command, or a transaction without scripts, on the rows of several shards.
+struct SpanningRun {
+    private let source: SpannedRows
+    private let machine: StateMachine
+    private let found: FoundRows
+    private var rows: StagedRows
+    private var writes: [any WriteOperation] = []
+
+    init(_ source: SpannedRows, valueBytesMax: Int) {
+        (self.source, machine, found) = (source, StateMachine(valueBytesMax: valueBytesMax), FoundRows(at: 0, source: source))
+        rows = StagedRows(over: found)
+    }
+
+    mutating func result(of command: Command) throws -> SpanningResult {
+        guard let whole = command.asTransaction, try source.areUnchanged(whole.conditions) else {
+            return SpanningResult(outcome: .transaction(nil), writes: [])
+        }
+        var (outcomes, byteCount): ([Outcome], Int) = ([], 0)
+        for part in whole.commands {
+            outcomes.append(try outcome(of: part))
+            byteCount += outcomes[outcomes.count - 1].byteCount
+            guard byteCount <= Transaction.readBytesMax else { return SpanningResult(outcome: .failed(.answersTooLarge), writes: []) }
+        }
+        return SpanningResult(outcome: command.outcome(ofParts: outcomes), writes: try rows.effects(of: writes, over: found))
+    }
+
+    private mutating func outcome(of command: Command) throws -> Outcome {
+        rows.time = try source.time(for: command) ?? rows.time
+        guard let write = command.write else {
+            guard case .query(let query) = command else { return .done }
+            return try machine.answer(query, from: rows, at: rows.time)
+        }
+        writes.append(write.operation)
+        guard let flush = write.operation as? Flush else { return try machine.perform(write, slot: 0, on: &rows) }
+        // These rows do not know which keys there are.
+        for (key, _) in rows.changedRows where flush.database ?? Database(of: key) == Database(of: key) { _ = try rows.remove(key) }
+        found.hide(flush.database)
+        return .done
+    }
+}
+
+extension StagedRows {
+    /// What the shards have to write, so that they have these rows. `writes` have made them.
+    func effects(of writes: [any WriteOperation], over found: FoundRows) throws -> [AnyWrite] {
+        var lastWrites: [Key: any WriteOperation] = [:]
+        for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
+        var effects: [AnyWrite] = writes.filter(\.isFlush).map(\.erased)
+        let hasFlush: Bool = !effects.isEmpty
+        for (key, row) in changedRows {
+            let events: [KeyEvent] = lastWrites[key].map { row == nil ? $0.events(forRemoved: key) : $0.events(for: key) } ?? []
+            let formerID: UInt64? = try !hasFlush && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
+            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: events).map(\.erased)
+        }
+        return effects
+    }
+}

@@ -1,0 +1,38 @@
+import DequeModule
+import NIOCore
+import Replica
+import ShardState
+
+/// The threads on which one event loop's commands across shards run. Each waits for other nodes most of the time.
+final class SpanningThreads: SpanningPort {
+    private static let countMax: Int = 32
+
+    private let engine: ScriptEngine
+    private let eventLoop: any EventLoop
+    private var idle: [any ScriptThread] = []
+    private var count: Int = 0
+    private var waiting: Deque<(any ScriptThread) -> Void> = []
+
+    init(_ engine: ScriptEngine, on eventLoop: any EventLoop) { (self.engine, self.eventLoop) = (engine, eventLoop) }
+
+    func run(_ command: Command, rows: any SpanningRows, completion: @escaping (SpanningResult?) -> Void) {
+        waiting.append { [self] thread in
+            engine.run(command, NIOLoopBound(rows, eventLoop: eventLoop), on: eventLoop, thread).assumeIsolated().whenSuccess {
+                [self] result in
+                idle.append(thread)
+                startNext()
+                completion(result)
+            }
+        }
+        startNext()
+    }
+
+    private func startNext() {
+        if idle.isEmpty, count < Self.countMax {
+            count += 1
+            idle.append(engine.makeThread())
+        }
+        guard !waiting.isEmpty, let thread = idle.popLast() else { return }
+        waiting.removeFirst()(thread)
+    }
+}

@@ -1,0 +1,48 @@
+import Rows
+
+/// The locks of a shard's transactions, so that a command's check costs as much as its own keys, however many transactions are open.
+struct LockCounts: Sendable {
+    private var footprints: [TransactionID: Footprint] = [:]
+    private var readers: [Key: Int] = [:]
+    private var writers: [Key: Int] = [:]
+    /// Those that lock whole databases. The counts do not say everything about them.
+    private var wide: Set<TransactionID> = []
+
+    var isEmpty: Bool { footprints.isEmpty }
+
+    mutating func add(_ footprint: Footprint, of id: TransactionID) {
+        guard footprint != Footprint() else { return }
+        footprints[id] = footprint
+        if !footprint.namesAllKeys { wide.insert(id) }
+        count(footprint, by: 1)
+    }
+
+    mutating func remove(_ footprint: Footprint, of id: TransactionID) {
+        guard footprints.removeValue(forKey: id) != nil else { return }
+        wide.remove(id)
+        count(footprint, by: -1)
+    }
+
+    private mutating func count(_ footprint: Footprint, by change: Int) {
+        func count(_ keys: Set<Key>, in counts: inout [Key: Int]) {
+            for key in keys {
+                let count: Int = (counts[key] ?? 0) + change
+                counts[key] = count == 0 ? nil : count
+            }
+        }
+        count(footprint.reads, in: &readers)
+        count(footprint.writes, in: &writers)
+    }
+
+    func overlap(_ footprint: Footprint) -> Bool {
+        guard !isEmpty else { return false }
+        guard footprint.namesAllKeys else { return footprints.values.contains(where: footprint.overlaps) }
+        return footprint.writes.contains(where: use) || footprint.reads.contains(where: write)
+    }
+
+    func use(_ key: Key) -> Bool { writers[key] != nil || readers[key] != nil || wide.contains { footprints[$0]?.uses(key) ?? false } }
+
+    func write(_ key: Key) -> Bool { writers[key] != nil || wide.contains { footprints[$0]?.writes(key) ?? false } }
+
+    func use(_ range: KeyBounds) -> Bool { footprints.values.contains { $0.uses(range) } }
+}

@@ -1,0 +1,130 @@
+package import Commands
+import Hashing
+package import Rows
+
+/// A coordinator's read of one shard. It never waits: if a key is locked, its answer is `conflict`.
+///
+/// The answer has a stamp for each key. A second read that finds the same stamps shows that the keys have not changed in between.
+package struct PartRead: Hashable, Sendable {
+    /// When a shard was read.
+    package struct Moment: Hashable, Sendable {
+        /// The group's time.
+        package let time: UInt64
+        let largestID: UInt64
+    }
+
+    /// The locks of this transaction are not in the way.
+    package var holder: TransactionID?
+    package var keys: [Key] = []
+    /// Whether the answer has the rows of `keys`, and the elements of small collections.
+    package var wantsRows: Bool = false
+    /// For a read of all keys: those that the coordinator expects here.
+    package var ranges: [KeyBounds] = []
+    /// The first read, if this one checks it.
+    package var since: Moment?
+    /// Further reads, as of the same slot.
+    package var transaction: Transaction = Transaction(conditions: [], commands: [])
+
+    package init() {}
+
+    var footprint: Footprint {
+        var footprint: Footprint = ranges.isEmpty ? Footprint(.query(.transaction(transaction))) : .allKeys(isExclusive: false)
+        for key in keys { footprint.read(key) }
+        return footprint
+    }
+
+    /// A collection comes with its elements up to these sizes. Each further read would cost a round trip.
+    private static let smallCollection: (elements: Int, bytes: Int) = (128, 32 << 10)
+
+    func answer(from rows: some ReadableRows, at time: UInt64, _ interpreter: Interpreter) throws -> Outcome {
+        let transfers: KeyTransfers = interpreter.transfers
+        guard transfers.serves(ranges), transfers.servesAll || keys.allSatisfy(transfers.serves) else { return .failed(.keysElsewhere) }
+        let own: Outcome = try interpreter.answer(.transaction(transaction), from: rows, at: time)
+        guard case .transaction(let outcomes?) = own else { return own }
+        let now: UInt64 = max(time, rows.time)
+        let moment: Outcome = .integers([Int64(bitPattern: now), Int64(bitPattern: rows.largestID)])
+        let found: [Outcome] =
+            wantsRows ? try keys.map { .items([try Interpreter.row(of: $0, in: rows), try elements(of: $0, in: rows)]) } : []
+        return .transaction([moment, .integers(try stamps(in: rows, at: now)), .items(found)] + outcomes)
+    }
+
+    /// A stamp is nil if the key may have changed without a trace in its row.
+    private func stamps(in rows: some ReadableRows, at time: UInt64) throws -> [Int64?] {
+        let states: [KeyState?] = try keys.map(rows.state)
+        let absent: [Key] = zip(keys, states).filter { $0.1 == nil }.map(\.0)
+        let wasAnyMade: Bool = !absent.isEmpty && since.map { rows.mayHaveMade(absent, after: $0.largestID) } ?? false
+        return try zip(keys, states).map { key, state in
+            guard let state else { return wasAnyMade ? nil : 0 }
+            let version: UInt64 = Checksum.combine(state.modifiedSlot, state.expiresAt ?? 0)
+            guard state.kind != nil, let collection = try rows.collection(of: key) else { return Int64(bitPattern: version | 1) }
+            // The first read has to wait until the log's time has passed such a field.
+            if collection.kind == .hash, !collection.details.isEmpty, case let start = min(since?.time ?? .max, rows.time), start < time,
+                try rows.hasFields(of: collection, expiringAfter: start, through: time)
+            {
+                return nil
+            }
+            return Int64(bitPattern: Checksum.of(collection.bytes, seed: version) | 1)
+        }
+    }
+
+    private func elements(of key: Key, in rows: some ReadableRows) throws -> Outcome {
+        guard try rows.state(of: key)?.kind != nil, let collection = try rows.collection(of: key),
+            collection.count <= Self.smallCollection.elements
+        else { return .done }
+        var (found, range, byteCount): ([Bytes], ElementRange, Int) = ([], .all, 0)
+        while byteCount <= Self.smallCollection.bytes, found.count <= 6 * Self.smallCollection.elements {
+            let page: [Element] = try rows.elements(in: range, of: collection.id, limit: 1 + found.count)
+            guard let last = page.last else { return .values(found) }
+            found += page.flatMap { [$0.subkey, $0.value] }
+            (range, byteCount) = (range.following(last.subkey), page.reduce(byteCount) { $0 + $1.subkey.count + $1.value.count })
+        }
+        return .done
+    }
+}
+
+/// What a shard has answered to a `PartRead`.
+package struct PartAnswer: Sendable {
+    package let moment: PartRead.Moment
+    package let stamps: [Int64?]
+    /// For each key its row, as in `Query.rows`, and all of its elements, as in `Query.elements`, if it has few.
+    package let rows: [(row: Outcome, elements: Outcome)]
+    /// Those of the transaction's commands.
+    package let outcomes: [Outcome]
+
+    /// Nil if the shard has refused the read.
+    package init?(_ outcome: Outcome, to read: PartRead) {
+        guard case .transaction(let all?) = outcome, all.count == 3 + read.transaction.commands.count, case .integers(let numbers) = all[0],
+            numbers.count == 2, case .integers(let stamps) = all[1], stamps.count == read.keys.count, case .items(let items) = all[2]
+        else { return nil }
+        moment = PartRead.Moment(time: UInt64(bitPattern: numbers[0] ?? 0), largestID: UInt64(bitPattern: numbers[1] ?? 0))
+        rows = items.compactMap { if case .items(let pair) = $0, pair.count == 2 { (pair[0], pair[1]) } else { nil } }
+        (self.stamps, outcomes) = (stamps, Array(all.dropFirst(3)))
+        guard rows.count == (read.wantsRows ? stamps.count : 0) else { return nil }
+    }
+}
+
+/// The byte form: flags u8 (1 with a holder, 2 if it wants rows, 4 with a first read); the holder; the first read's time u64 and largest row
+/// id u64; the lists of keys and of ranges; the transaction.
+extension PartRead {
+    var byteCount: Int { keys.reduce(transaction.byteCount + ranges.byteCount + 40) { $0 + $1.count + 3 } }
+
+    func write(to writer: inout ByteWriter) {
+        let flags: UInt8 = (holder == nil ? 0 : 1) | (wantsRows ? 2 : 0) | (since == nil ? 0 : 4)
+        writer.write(flags)
+        holder?.write(to: &writer)
+        if let since { for number in [since.time, since.largestID] { writer.write(number) } }
+        writer.write(list: keys)
+        ranges.write(to: &writer)
+        transaction.write(to: &writer)
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        let flags: UInt8 = try reader.read()
+        guard flags < 8 else { throw .malformed("the flags of a coordinator's read") }
+        if flags & 1 != 0 { holder = try TransactionID(from: &reader) }
+        if flags & 4 != 0 { since = Moment(time: try reader.read(), largestID: try reader.read()) }
+        (wantsRows, keys, ranges) = (flags & 2 != 0, try reader.readList(), try reader.readList(KeyBounds.init(from:)))
+        transaction = try Transaction(from: &reader)
+        guard transaction.isReadOnly else { throw .malformed("a query that writes") }
+    }
+}

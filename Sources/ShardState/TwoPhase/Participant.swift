@@ -1,0 +1,99 @@
+import Commands
+import Rows
+
+/// Carries out one `TwoPhaseCommand` in a shard (docs/protocol.md, "Transactions across shards").
+struct Participant {
+    let step: TwoPhaseCommand
+    /// The entry that holds `step`.
+    let command: SessionCommand
+    /// The present entry's. A command that has waited has an earlier one of its own.
+    let slot: UInt64
+
+    func perform<Base: Rows>(
+        _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws -> Outcome {
+        switch step {
+        case .lock(let id, _, _): return try request(id, mayWait: true, &deferred, interpreter, rows)
+        case .prepare(let prepare): return try request(prepare.id, mayWait: prepare.mayWait, &deferred, interpreter, rows)
+        case .ask(let id): return deferred.parts.vote(on: id).outcome
+        case .commit(let id, let slots): return try commit(id, slots, &deferred, &interpreter, on: &rows, report: report)
+        // A late question may have been answered "never" after a commit was forgotten.
+        case .abort(let id): if deferred.parts[id]?.open.state != .committed { deferred.parts[id] = nil }
+        case .stall(let id): if deferred.parts[id]?.open.state == .prepared { deferred.parts[id]?.open.state = .stalled }
+        case .forget(let ids): for id in ids where deferred.parts[id]?.open.state == .committed { deferred.parts[id] = nil }
+        }
+        return .done
+    }
+
+    private func request(
+        _ id: TransactionID, mayWait: Bool, _ deferred: inout DeferredCommands, _ interpreter: Interpreter, _ rows: some Rows
+    ) throws -> Outcome {
+        // The commands that wait for its own locks go on waiting.
+        let (footprint, held): (Footprint, Footprint?) = (step.footprint, deferred.parts.unlock(id))
+        let needed: Footprint = held.map(footprint.subtracting) ?? footprint
+        guard serves(interpreter), id.number > deferred.parts.floor, deferred.overlap(needed) else {
+            return try acquire(footprint, in: &deferred.parts, interpreter, rows).outcome
+        }
+        guard !deferred.parts.stall(needed) else { return .failed(.undecided) }
+        guard mayWait, held == nil, !deferred.isFull else { return Vote.conflict.outcome }
+        deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: rows.time), footprint: footprint))
+        return .failed(.deferred)
+    }
+
+    private func serves(_ interpreter: Interpreter) -> Bool {
+        guard case .prepare(let prepare) = step else { return interpreter.serves(command.mutation) }
+        return interpreter.serves(.transaction(prepare.transaction)) && interpreter.transfers.serves(prepare.ranges)
+    }
+
+    /// Requires that no other command is in the way of `footprint`.
+    func acquire(_ footprint: Footprint, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows) throws -> Vote {
+        guard let id = step.id, id.number > parts.floor else { return .outdated(floor: parts.floor) }
+        if let part = parts[id], part.open.state != .locked { return .prepared(slot: part.open.slot, outcomes: nil) }
+        guard serves(interpreter) else { return .refused(.failed(.keysElsewhere)) }
+        if case .prepare(let request) = step { return try prepare(request, footprint, in: &parts, interpreter, rows) }
+        guard case .lock(_, _, let milliseconds) = step else { preconditionFailure("only locks and prepares wait") }
+        parts[id] = TransactionPart(open: OpenTransaction(id: id, state: .locked, slot: slot, locks: footprint, milliseconds: milliseconds))
+        return .locked
+    }
+
+    private func prepare(
+        _ request: PrepareRequest, _ footprint: Footprint, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows
+    ) throws -> Vote {
+        let vote: Vote = try interpreter.vote(on: request.transaction, of: command, slot: slot, over: rows)
+        guard case .prepared(_, let outcomes) = vote else { return vote }
+        // The transaction has found these keys. No reader may find them gone, and then miss its writes in another shard.
+        var locks: Footprint = footprint
+        for key in footprint.reads where try Self.mayExpire(key, in: rows) { locks.write(key) }
+        let participants: [PreparedSlot] = request.participants.map { PreparedSlot(shard: $0, slot: 0) }
+        let commands: [Command] = request.transaction.commands.filter { outcomes == nil || $0.write != nil }
+        parts[request.id] = TransactionPart(
+            open: OpenTransaction(id: request.id, state: .prepared, slot: slot, participants: participants, locks: locks),
+            effects: Transaction(conditions: [], commands: commands, reply: outcomes == nil ? nil : []), time: rows.time,
+            answerBytesMax: command.answerBytesMax ?? .max)
+        return vote
+    }
+
+    private static func mayExpire(_ key: Key, in rows: some ReadableRows) throws -> Bool {
+        guard let state = try rows.state(of: key) else { return false }
+        return try state.expiresAt != nil || state.kind == .hash && rows.collection(of: key)?.details.isEmpty == false
+    }
+
+    /// The part's commands meet the rows and the time of its prepare again, so they have the same results.
+    private func commit<Base: Rows>(
+        _ id: TransactionID, _ slots: [PreparedSlot], _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter,
+        on rows: inout Base, report: (Turn, inout Base) throws -> Void
+    ) throws -> Outcome {
+        guard let part = deferred.parts[id], part.open.isUndecided else { return .done }
+        deferred.parts[id] = TransactionPart(
+            open: OpenTransaction(id: id, state: .committed, slot: part.open.slot, participants: slots, locks: Footprint()))
+        let workMax: UInt16 = command.workMax ?? .max
+        let effects: SessionCommand = SessionCommand(
+            session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
+            answerBytesMax: part.answerBytesMax, workMax: workMax)
+        // It counts as begun, so each write reports its own events. The writes may be those of several clients.
+        var run: CommandRun = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), room: Int(workMax))
+        if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
+        deferred.add(DeferredCommand(effects, slot: slot, run.progress))
+        return .failed(.deferred)
+    }
+}

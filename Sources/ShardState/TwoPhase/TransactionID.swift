@@ -1,0 +1,38 @@
+package import Rows
+
+/// Names one attempt of a transaction across shards (docs/protocol.md, "Transactions across shards").
+package struct TransactionID: Hashable, Comparable, Sendable {
+    /// A coordinator counts its attempts. A shard prepares none whose number is at or below its floor.
+    package let number: UInt64
+    /// The coordinator draws it when its process starts.
+    package let coordinator: UInt64
+
+    package init(number: UInt64, coordinator: UInt64) { (self.number, self.coordinator) = (number, coordinator) }
+
+    package static func < (left: TransactionID, right: TransactionID) -> Bool {
+        (left.number, left.coordinator) < (right.number, right.coordinator)
+    }
+}
+
+/// The text form: the coordinator in hexadecimal, a hyphen, and the number.
+extension TransactionID: LosslessStringConvertible {
+    package var description: String { "\(String(coordinator, radix: 16))-\(number)" }
+
+    package init?(_ text: String) {
+        let parts: [Substring] = text.split(separator: "-", omittingEmptySubsequences: false)
+        guard parts.count == 2, let coordinator = UInt64(parts[0], radix: 16), let number = UInt64(parts[1]) else { return nil }
+        self.init(number: number, coordinator: coordinator)
+    }
+}
+
+/// The byte form: the number u64, and the coordinator u64.
+extension TransactionID: ByteForm {
+    package var byteCount: Int { 16 }
+
+    package func write(to writer: inout ByteWriter) {
+        writer.write(number)
+        writer.write(coordinator)
+    }
+
+    package init(from reader: inout ByteReader) throws(CodingError) { self.init(number: try reader.read(), coordinator: try reader.read()) }
+}

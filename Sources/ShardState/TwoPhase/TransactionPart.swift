@@ -1,0 +1,66 @@
+import Commands
+package import Rows
+
+/// What a leader and an operator have to know of a transaction that has a part in a shard.
+package struct OpenTransaction: Hashable, Sendable {
+    /// The numbers are part of the disk format.
+    package enum State: UInt8, Hashable, Sendable {
+        /// It has locks, and has promised nothing.
+        case locked = 1
+        /// It has locks, and waits for the decision.
+        case prepared = 2
+        /// The decision is overdue.
+        case stalled = 3
+        /// It has no locks any more. Other participants may still ask.
+        case committed = 4
+    }
+
+    package let id: TransactionID
+    package internal(set) var state: State
+    /// The slot in which it was locked or prepared.
+    package let slot: UInt64
+    /// Empty while it is only locked. Their slots are 0 until the commit.
+    package internal(set) var participants: [PreparedSlot] = []
+    package internal(set) var locks: Footprint
+    /// How long it may stay `locked`.
+    package internal(set) var milliseconds: UInt32 = 0
+
+    package var isUndecided: Bool { state == .prepared || state == .stalled }
+}
+
+/// A shard's part of a transaction across shards.
+package struct TransactionPart: Hashable, Sendable {
+    package internal(set) var open: OpenTransaction
+    /// What the commit carries out.
+    var effects: Transaction = Transaction(conditions: [], commands: [])
+    /// The log's time and the limit on answers under which the results were fixed.
+    package internal(set) var time: UInt64 = 0
+    var answerBytesMax: UInt32 = 0
+}
+
+/// The byte form: the identity, the state u8, the slot u64, the participants as in a commit, the footprint, milliseconds u32, the effects,
+/// the time u64, and the limit on answers u32.
+extension TransactionPart: ByteForm {
+    package var byteCount: Int { open.locks.byteCount + effects.byteCount + 32 * open.participants.count + 48 }
+
+    package func write(to writer: inout ByteWriter) {
+        open.id.write(to: &writer)
+        writer.write(open.state.rawValue)
+        writer.write(open.slot)
+        writer.write(list: open.participants) { $1.write(to: &$0) }
+        open.locks.write(to: &writer)
+        writer.write(open.milliseconds)
+        effects.write(to: &writer)
+        writer.write(time)
+        writer.write(answerBytesMax)
+    }
+
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        let id: TransactionID = try TransactionID(from: &reader)
+        guard let state = OpenTransaction.State(rawValue: try reader.read()) else { throw .malformed("the state of a transaction") }
+        open = OpenTransaction(
+            id: id, state: state, slot: try reader.read(), participants: try reader.readList(PreparedSlot.init(from:)),
+            locks: try Footprint(from: &reader), milliseconds: try reader.read())
+        (effects, time, answerBytesMax) = (try Transaction(from: &reader), try reader.read(), try reader.read())
+    }
+}

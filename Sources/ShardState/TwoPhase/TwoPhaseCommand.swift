@@ -1,0 +1,185 @@
+import Commands
+import Rows
+
+/// What a transaction across shards writes into the log of a participant (docs/protocol.md, "Transactions across shards").
+package enum TwoPhaseCommand: Hashable, Sendable {
+    /// Waits for the keys, and locks them. That promises nothing: the leader may end the locks after `milliseconds`.
+    case lock(TransactionID, Footprint, milliseconds: UInt32)
+    case prepare(PrepareRequest)
+    /// "Have you prepared? If not, you never will."
+    case ask(TransactionID)
+    /// Every participant has prepared, at these slots.
+    case commit(TransactionID, [PreparedSlot])
+    /// A participant has refused for good, or none has been asked to prepare.
+    case abort(TransactionID)
+    /// The decision is overdue. Commands that need its keys are refused instead of waiting.
+    case stall(TransactionID)
+    /// Every participant has applied these commits.
+    case forget([TransactionID])
+
+    /// Whether it may take locks, and so may have to wait.
+    package var takesLocks: Bool {
+        switch self {
+        case .lock, .prepare: true
+        case .ask, .commit, .abort, .stall, .forget: false
+        }
+    }
+
+    /// Nil for `forget`.
+    package var id: TransactionID? {
+        switch self {
+        case .lock(let id, _, _), .ask(let id), .commit(let id, _), .abort(let id), .stall(let id): id
+        case .prepare(let prepare): prepare.id
+        case .forget: nil
+        }
+    }
+
+    package var footprint: Footprint {
+        switch self {
+        case .lock(_, let locks, _): locks
+        case .prepare(let prepare): Footprint(.mutation(.transaction(prepare.transaction)))
+        case .ask, .commit, .abort, .stall, .forget: Footprint()
+        }
+    }
+
+    var keys: CommandKeys {
+        switch self {
+        case .lock(_, let locks, _): .several(locks.keys)
+        case .prepare(let prepare): prepare.transaction.keys
+        case .ask, .commit, .abort, .stall, .forget: .none
+        }
+    }
+
+    var needsRoom: Bool {
+        if case .prepare(let prepare) = self { prepare.transaction.writes.contains { !$0.onlyRemoves } } else { false }
+    }
+}
+
+/// Asks a participant to lock the keys of its part, and to fix the results.
+package struct PrepareRequest: Hashable, Sendable {
+    package let id: TransactionID
+    /// The names of all participants, ascending.
+    package let participants: [String]
+    /// Otherwise it is refused if a key is locked. A transaction may wait only in the last of the shards in which it has locks.
+    package let mayWait: Bool
+    /// For a part that concerns all keys: those that the coordinator expects here.
+    package let ranges: [KeyBounds]
+    package let transaction: Transaction
+
+    package init(id: TransactionID, participants: [String], mayWait: Bool, ranges: [KeyBounds] = [], transaction: Transaction) {
+        (self.id, self.participants, self.mayWait, self.ranges, self.transaction) = (id, participants, mayWait, ranges, transaction)
+    }
+}
+
+/// Where a participant's log has prepared a transaction. A backup that has the commit has to reach that slot.
+package struct PreparedSlot: Hashable, Sendable {
+    package let shard: String
+    package let slot: UInt64
+
+    package init(shard: String, slot: UInt64) { (self.shard, self.slot) = (shard, slot) }
+}
+
+/// The byte form. Each case has a kind of its own, and the identity's text as its first key, so that the ledger's views show both.
+///
+///     lock     the identity, the footprint, milliseconds u32
+///     prepare  the transaction, the identity, the list of participants, whether it may wait u8, the list of ranges
+///     commit   the identity, and a list: each participant's name and slot u64
+///     forget   a list of identities
+///     others   the identity
+extension TwoPhaseCommand {
+    enum Kind: UInt8 {
+        case prepare = 35
+        case lock, ask, commit, abort, stall, forget
+    }
+
+    var kind: Kind {
+        switch self {
+        case .lock: .lock
+        case .prepare: .prepare
+        case .ask: .ask
+        case .commit: .commit
+        case .abort: .abort
+        case .stall: .stall
+        case .forget: .forget
+        }
+    }
+
+    var firstKey: Key { id.map { Key($0.description.utf8) } ?? [] }
+
+    var byteCount: Int {
+        switch self {
+        case .lock(_, let locks, _): locks.byteCount + 72
+        case .prepare(let prepare):
+            prepare.participants.reduce(prepare.transaction.byteCount + prepare.ranges.byteCount + 72) { $0 + $1.utf8.count + 1 }
+        case .commit(_, let slots): slots.reduce(72) { $0 + $1.shard.utf8.count + 9 }
+        case .forget(let ids): 16 * ids.count + 16
+        case .ask, .abort, .stall: 72
+        }
+    }
+
+    func write(to writer: inout ByteWriter) {
+        if case .prepare(let prepare) = self { prepare.transaction.write(to: &writer) }
+        id?.write(to: &writer)
+        switch self {
+        case .lock(_, let locks, let milliseconds):
+            locks.write(to: &writer)
+            writer.write(milliseconds)
+        case .prepare(let prepare):
+            writer.write(list: prepare.participants) { $0.write(name: $1) }
+            writer.write(flag: prepare.mayWait)
+            prepare.ranges.write(to: &writer)
+        case .commit(_, let slots): writer.write(list: slots) { $1.write(to: &$0) }
+        case .forget(let ids): writer.write(list: ids) { $1.write(to: &$0) }
+        case .ask, .abort, .stall: break
+        }
+    }
+
+    init(_ kind: Kind, from reader: inout ByteReader) throws(CodingError) {
+        switch kind {
+        case .lock: self = .lock(try TransactionID(from: &reader), try Footprint(from: &reader), milliseconds: try reader.read())
+        case .prepare:
+            let (transaction, id) = (try Transaction(from: &reader), try TransactionID(from: &reader))
+            let participants: [String] = try reader.readList { (item) throws(CodingError) in try item.readName() }
+            self = .prepare(
+                PrepareRequest(
+                    id: id, participants: participants, mayWait: try reader.readFlag("whether a prepare may wait"),
+                    ranges: try reader.readList(KeyBounds.init(from:)), transaction: transaction))
+        case .ask: self = .ask(try TransactionID(from: &reader))
+        case .commit: self = .commit(try TransactionID(from: &reader), try reader.readList(PreparedSlot.init(from:)))
+        case .abort: self = .abort(try TransactionID(from: &reader))
+        case .stall: self = .stall(try TransactionID(from: &reader))
+        case .forget: self = .forget(try reader.readList(TransactionID.init(from:)))
+        }
+    }
+}
+
+extension PreparedSlot {
+    func write(to writer: inout ByteWriter) {
+        writer.write(name: shard)
+        writer.write(slot)
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) { self.init(shard: try reader.readName(), slot: try reader.read()) }
+}
+
+extension [KeyBounds] {
+    var byteCount: Int { reduce(3) { $0 + $1.lower.count + ($1.upper?.count ?? 0) + 6 } }
+
+    func write(to writer: inout ByteWriter) {
+        writer.write(list: self) { writer, range in
+            writer.write(counted: range.lower)
+            writer.write(optional: range.upper)
+        }
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func write(name: String) { write(counted: Bytes(name.utf8)) }
+}
+
+extension ByteReader {
+    fileprivate mutating func readName() throws(CodingError) -> String {
+        guard let name = String(validating: try readCounted(), as: UTF8.self) else { throw .malformed("the name of a shard") }
+        return name
+    }
+}

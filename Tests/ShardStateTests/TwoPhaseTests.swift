@@ -1,0 +1,143 @@
+import Commands
+import Rows
+import ShardState
+import Testing
+
+/// One participant, and the outcomes that have come late.
+private struct Participant {
+    private(set) var table = ReferenceTable()
+    private(set) var late: [Outcome] = []
+    private var sequence: UInt64 = 0
+    var time: UInt64 = 1000
+    var workMax: UInt16 = 10_000
+
+    init() throws { try apply(.openSession(timeToLive: 1000)) }
+
+    @discardableResult mutating func apply(_ mutation: Mutation) throws -> Outcome {
+        sequence += 1
+        let command = SessionCommand(
+            session: SessionID(node: 1, random: 1), sequence: sequence, answeredBelow: 0, mutation: mutation, time: time,
+            answerBytesMax: 1 << 20, workMax: workMax)
+        #expect(try SessionCommand(bytes: command.bytes).mutation == mutation)
+        var late = late
+        defer { self.late = late }
+        return try table.apply(command, slot: sequence, stamp: 0) { turn, _ in
+            if case .finished(_, let outcome) = turn { late.append(outcome) }
+        }
+    }
+
+    @discardableResult mutating func send(_ line: String) throws -> Outcome {
+        switch try command(line) {
+        case .mutation(let mutation): try apply(mutation)
+        case .query(let query): table.machine.deferred.lock(query) ? .failed(.locked) : try table.answer(query)
+        }
+    }
+
+    @discardableResult mutating func prepare(_ number: UInt64, mayWait: Bool = false, _ lines: String...) throws -> Vote {
+        let part = Transaction(conditions: [], commands: try lines.map(command))
+        return Vote(
+            try apply(.twoPhase(.prepare(PrepareRequest(id: id(number), participants: ["a", "b"], mayWait: mayWait, transaction: part)))))
+    }
+
+    @discardableResult mutating func commit(_ number: UInt64) throws -> Outcome { try apply(.twoPhase(.commit(id(number), []))) }
+}
+
+private func id(_ number: UInt64) -> TransactionID { TransactionID(number: number, coordinator: 7) }
+
+private func command(_ line: String) throws -> Command { try Command(request: line.split(separator: " ").map { Array($0.utf8) }) }
+
+private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
+
+@Suite struct TwoPhaseTests {
+    @Test func aPrepareFixesResultsAndTheCommitWritesThem() throws {
+        var shard = try Participant()
+        #expect(try shard.prepare(1, "INCR n", "GET n") == .prepared(slot: 2, outcomes: [.integer(1), value("1")]))
+        #expect(try shard.send("GET n") == .failed(.locked))
+        #expect(try shard.send("GET other") == .value(nil))
+        #expect(try shard.send("INCR n") == .failed(.deferred))
+        try shard.commit(1)
+        try shard.commit(1)
+        #expect(shard.late == [.integer(2)])
+        #expect(try shard.send("GET n") == value("2"))
+    }
+
+    @Test func onlyThePrepareThatMayWaitDoesSo() throws {
+        var shard = try Participant()
+        try shard.prepare(1, "SET k 1")
+        #expect(try shard.prepare(2, "SET k 2") == .conflict)
+        #expect(try shard.prepare(3, mayWait: true, "GET k") == .refused(.failed(.deferred)))
+        try shard.apply(.twoPhase(.abort(id(1))))
+        #expect(shard.late.map(Vote.init) == [.prepared(slot: 5, outcomes: [.value(nil)])])
+    }
+
+    @Test func aPreparePassesTheCommandsThatWaitForItsLocksAndTheySeeItsTime() throws {
+        var shard = try Participant()
+        try shard.send("SET k 1 PX 100")
+        try shard.apply(.twoPhase(.lock(id(1), Footprint([Array("k".utf8)], isExclusive: true), milliseconds: 1000)))
+        try shard.send("PERSIST k")
+        shard.time += 200
+        #expect(try shard.prepare(1, "GET k") == .prepared(slot: 5, outcomes: [.value(nil)]))
+        try shard.commit(1)
+        #expect(shard.late == [.integer(0)])
+    }
+
+    @Test func aKeyThatMayExpireIsLockedForReadersToo() throws {
+        var shard = try Participant()
+        try shard.send("SET brief 1 PX 100")
+        try shard.send("SET lasting 1")
+        try shard.prepare(1, "GET brief", "GET lasting")
+        #expect(try shard.send("GET brief") == .failed(.locked))
+        #expect(try shard.send("GET lasting") == value("1"))
+    }
+
+    @Test func anOverdueDecisionRefusesOnlyItsKeys() throws {
+        var shard = try Participant()
+        try shard.prepare(1, "SET k 1")
+        try shard.send("MSET k 2 j 2")
+        try shard.send("SET j 3")
+        try shard.apply(.twoPhase(.stall(id(1))))
+        #expect(shard.late.first == .failed(.undecided))
+        #expect(try shard.send("SET k 4") == .failed(.undecided))
+        try shard.commit(1)
+        #expect(try shard.send("MGET k j") == .values([Array("1".utf8), Array("3".utf8)]))
+    }
+
+    @Test func aHandOverWaitsForLocks() throws {
+        var shard = try Participant()
+        try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: Array("m".utf8), upper: nil))))
+        try shard.prepare(1, "SET x 1")
+        #expect(try shard.apply(.transfer(.handOver(receiver: 2, attempt: 2))) == .failed(.locked))
+        try shard.commit(1)
+        #expect(try shard.apply(.transfer(.handOver(receiver: 2, attempt: 2))) != .failed(.locked))
+        #expect(try shard.prepare(2, "SET x 2") == .refused(.failed(.keysElsewhere)))
+    }
+
+    @Test func aLongPartTakesStepsAndItsCommitBringsTheResults() throws {
+        var shard = try Participant()
+        try shard.send("MSET a 1 b 1 c 1 d 1 e 1 f 1")
+        shard.workMax = 10
+        #expect(try shard.prepare(1, "DEL a b c d e f") == .prepared(slot: 3, outcomes: nil))
+        #expect(try shard.commit(1) == .failed(.deferred))
+        for _ in 0..<20 { try shard.apply(.step(workMax: 10)) }
+        #expect(shard.late == [.transaction([.integer(6)])])
+    }
+
+    @Test func aKeyThatHasComeAndGoneHasNoStamp() throws {
+        var (shard, read) = (try Participant(), PartRead())
+        read.keys = [Array("k".utf8)]
+        read.since = PartAnswer(try shard.table.answer(.part(read)), to: read)?.moment
+        #expect(PartAnswer(try shard.table.answer(.part(read)), to: read)?.stamps == [0])
+        try shard.send("SET k 1")
+        try shard.send("DEL k")
+        #expect(PartAnswer(try shard.table.answer(try Query(bytes: Query.part(read).bytes)), to: read)?.stamps == [nil])
+    }
+
+    @Test func partsSurviveTheirByteForm() throws {
+        var shard = try Participant()
+        try shard.prepare(1, "SET k 1", "GET j")
+        try shard.prepare(2, "SET i 1")
+        try shard.commit(2)
+        let parts = shard.table.machine.deferred.parts
+        #expect(TransactionParts(try parts.all.map { try TransactionPart(bytes: $0.bytes) }) == parts)
+    }
+}
