@@ -110,6 +110,29 @@ import Testing
         }
     }
 
+    @Test(.timeLimit(.minutes(1))) func transfersBetweenShardsKeepTheirSum() async throws {
+        try await withNode { node in
+            let store = node.store
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for _ in 0..<4 {
+                    group.addTask {
+                        for _ in 0..<5 {
+                            try await store.transaction { transaction in
+                                for (key, amount) in [("a", -1), ("z", 1)] {
+                                    let balance = try await transaction.getString(key).flatMap { Int($0) } ?? 0
+                                    transaction.set(key, to: "\(balance + amount)")
+                                }
+                            }
+                        }
+                    }
+                }
+                try await group.waitForAll()
+            }
+            let balances = (try await store.getString("a"), try await store.getString("z"))
+            #expect(balances == ("-20", "20"))
+        }
+    }
+
     @Test(.timeLimit(.minutes(1))) func whatIsNotAllowedIsRefused() async throws {
         try await withNode { node in
             func kind(_ body: () async throws -> Void) async -> DecreeError.Kind? {
@@ -120,13 +143,6 @@ import Testing
             #expect(await kind { _ = try await node.store.get(longKey) } == .refused)
             #expect(await kind { try await node.store.set("a", to: longValue) } == .refused)
             #expect(await kind { try await node.store.transaction { $0.set("a", to: longValue) } } == .refused)
-            let acrossShards = await kind {
-                try await node.store.transaction { transaction in
-                    transaction.set("a", to: "1")
-                    transaction.set("z", to: "1")
-                }
-            }
-            #expect(acrossShards == .refused)
             let value = try await node.store.get("a")
             #expect(value == nil)
         }

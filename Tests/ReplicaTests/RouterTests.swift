@@ -146,7 +146,7 @@ import Testing
         }
     }
 
-    @Test func anAtomicCommandStaysWithinOneShard() {
+    @Test func withoutACoordinatorAnAtomicCommandStaysWithinOneShard() {
         let pairs = ["a1", "b1"].map { SetStrings.Pair(key: bytes($0), value: []) }
         let text = "an atomic command must stay within one shard, but 'a1' is in shard1 and 'b1' in shard2: send one command for each shard"
         #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: pairs))))) == .failed(.crossShard(text)))
