@@ -148,7 +148,8 @@ import Testing
 
     @Test func withoutACoordinatorAnAtomicCommandStaysWithinOneShard() {
         let pairs = ["a1", "b1"].map { SetStrings.Pair(key: bytes($0), value: []) }
-        let text = "an atomic command must stay within one shard, but 'a1' is in shard1 and 'b1' in shard2: send one command for each shard"
+        let text =
+            "'a1' is in shard1 and 'b1' is in shard2: an atomic command can use several shards once every node runs decree 0.3.0 or newer"
         #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: pairs))))) == .failed(.crossShard(text)))
         #expect(first.asked.isEmpty && second.asked.isEmpty)
         #expect(reply(to: .command(.mutation(.write(SetStrings(pairs: [pairs[0]]))))) == .outcome(.done))
