@@ -45,7 +45,7 @@ public struct DecreeStore: Sendable {
         try await execute(.mutation(.write(DeleteKeys(keys: [bytes(of: key)])))) == .integer(1)
     }
 
-    /// Reads and writes several keys of one shard in a serializable transaction.
+    /// Reads and writes several keys in a serializable transaction.
     ///
     ///     try await store.transaction { transaction in
     ///         let count = try await transaction.getString("visits").flatMap(Int.init) ?? 0
