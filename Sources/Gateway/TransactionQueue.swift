@@ -32,7 +32,6 @@ struct TransactionQueue {
                 if case .keyspace? = parsed { client.transaction?.concernsAllKeys = true }
                 if (parsed?.operation as? Flush) != nil { client.transaction?.concernsAllKeys = true }
                 if case .keyspace(let read, _, _)? = parsed, needsProcedure(read) {
-
                     client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
                 } else if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
                     try checkOwned(keys)

@@ -41,7 +41,7 @@ package struct Procedure: Hashable, Sendable {
     package let isTransaction: Bool
     /// The version of RESP in which the reply is written.
     package let replyVersion: UInt8
-    /// The keys that the requests name. They lie in one shard.
+    /// The keys that the requests name.
     package let keys: [[UInt8]]
     /// Whose rights the commands of scripts need. Nil if there is no limit to them.
     package let user: [UInt8]?

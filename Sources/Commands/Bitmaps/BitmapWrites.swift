@@ -89,7 +89,7 @@ struct CombineBits: WriteOperation {
 
     static let commands: [DataCommand] = .single(
         "bitop", arity: -4, .slowWrite, keys: .run(2, 2, [.overwrite, .update]) + .run(3, -1, [.readOnly, .access]), .bitmap,
-        since: "2.6.0", complexity: "O(N)", "Combines values of one shard bit by bit, and stores the result."
+        since: "2.6.0", complexity: "O(N)", "Combines values bit by bit, and stores the result."
     ) { request in
         var options = request.options(from: 1)
         let operation: BitwiseOperation? = options.take(["AND": .and, "OR": .or, "XOR": .xor, "NOT": .not])

@@ -8,7 +8,7 @@ package struct CountExisting: ReadOperation, SplitsByShard {
     package init(keys: [Key] = []) { self.keys = keys }
 
     package static let commands: [DataCommand] = [
-        command("exists", since: "1.0.0", "Counts which of the keys exist; atomic within a shard."),
+        command("exists", since: "1.0.0", "Counts which of the keys exist."),
         command("touch", since: "3.2.1", "Counts which of the keys exist; reads touch nothing."),
         DataCommand(
             "object|refcount", arity: 3, [.readonly], keys: .inspectsAfterSubcommand, .generic, tips: [.anyOutput], since: "2.2.3",

@@ -14,7 +14,7 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     private static func command(_ name: String, _ flags: [CommandDescription.Flag], since: String) -> DataCommand {
         DataCommand(
             name, arity: -2, flags, keys: .all(.remove, .delete), .generic, tips: [.askSeveralShards, .sum], since: since,
-            complexity: "O(N)", "Deletes one or more keys; atomic within a shard."
+            complexity: "O(N)", "Deletes one or more keys."
         ) { .write(DeleteKeys(keys: try $0.keys(from: 1)), .integer) }
     }
 
@@ -40,8 +40,8 @@ package struct Flush: WriteOperation {
     package init(database: Database? = nil) { self.database = database }
 
     package static let commands: [DataCommand] = [
-        command("flushall", isAll: true, "Deletes all keys of all databases; atomic within a shard."),
-        command("flushdb", isAll: false, "Deletes all keys of the database; atomic within a shard."),
+        command("flushall", isAll: true, "Deletes all keys of all databases."),
+        command("flushdb", isAll: false, "Deletes all keys of the database."),
     ]
 
     /// `FLUSHDB [ASYNC | SYNC]`
@@ -108,7 +108,7 @@ package struct CopyKey: WriteOperation {
 
     package static let commands: [DataCommand] = .single(
         "copy", arity: -3, .slowWrite, keys: .reads + .run(2, 2, [.overwrite, .update]), .generic, since: "6.2.0", complexity: "O(N)",
-        "Copies the value of a key to another key of the same shard."
+        "Copies the value of a key to another key."
     ) { try parse($0) }
 
     /// `COPY source destination [DB database] [REPLACE]`
@@ -185,11 +185,11 @@ package struct RenameKey: WriteOperation {
     package static let commands: [DataCommand] = [
         DataCommand(
             "rename", arity: 3, [.write], keys: .readsAndDeletes + .run(2, 2, [.overwrite, .update]), .generic, since: "1.0.0",
-            "Renames a key within its shard, and overwrites the destination."
+            "Renames a key, and overwrites the destination."
         ) { .write(RenameKey(key: try $0.key(1), destination: try $0.key(2), replaces: true), .okOrNull) },
         DataCommand(
             "renamenx", arity: 3, [.write, .fast], keys: .readsAndDeletes + .run(2, 2, [.overwrite, .insert]), .generic, since: "1.0.0",
-            "Renames a key within its shard, only when the new name doesn't exist."
+            "Renames a key, only when the new name doesn't exist."
         ) { .write(RenameKey(key: try $0.key(1), destination: try $0.key(2)), .oneOrZero) },
         DataCommand(
             "move", arity: 3, [.write, .fast], keys: .readsAndDeletes, .generic, since: "1.0.0", "Moves a key to another database."

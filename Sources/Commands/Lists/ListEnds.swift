@@ -164,7 +164,7 @@ struct ListMove: WriteOperation {
     static let commands: [DataCommand] = [
         DataCommand(
             "lmove", arity: 5, .slowWrite, keys: .moves, .list, since: "6.2.0",
-            "Moves an element to another list of the shard, and returns it."
+            "Moves an element to another list, and returns it."
         ) { try parse($0, from: ListEnd($0, 3), to: ListEnd($0, 4)) },
         DataCommand(
             "rpoplpush", arity: 3, .slowWrite, keys: .moves, .list, since: "1.2.0",

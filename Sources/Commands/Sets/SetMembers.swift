@@ -121,7 +121,7 @@ struct SetMove: WriteOperation {
     var member: Bytes = []
 
     static let commands: [DataCommand] = .single(
-        "smove", arity: 4, .fastRemoval, keys: .moves, .set, since: "1.0.0", "Moves a member to another set of the shard."
+        "smove", arity: 4, .fastRemoval, keys: .moves, .set, since: "1.0.0", "Moves a member to another set."
     ) { .write(SetMove(source: try $0.key(1), destination: try $0.key(2), member: try $0.value(3)), .integer) }
 
     var code: OperationCode { .collection(33) }

@@ -32,7 +32,7 @@ struct SetStringsWithTTL: WriteOperation {
     static let commands: [DataCommand] = .single(
         "msetex", arity: -4, .slowWrite + [.movableKeys], keys: .counted(at: 1, step: 2, .overwrite, .update), .string,
         tips: [.askSeveralShards, .allSucceed], since: "9.1.0", complexity: "O(N)",
-        "Sets the values and the TTL of one or more keys of one shard, all or nothing."
+        "Sets the values and the TTL of one or more keys, all or nothing."
     ) { .write(try SetStringsWithTTL($0), .oneOrZero) }
 
     var code: OperationCode { .kind(33, level: 3, hasTime: true, takesSteps: true, viewSteps: "1@t#-P") }

@@ -9,7 +9,7 @@ package struct GetStrings: ReadOperation, SplitsByShard {
 
     package static let commands: [DataCommand] = .single(
         "mget", arity: -2, .fastRead, keys: .all(.readOnly, .access), .string, tips: [.askSeveralShards], since: "1.0.0",
-        complexity: "O(N)", "Returns the values of one or more keys; atomic within a shard."
+        complexity: "O(N)", "Returns the values of one or more keys."
     ) { .read(GetStrings(keys: try $0.keys(from: 1)), .values) }
 
     package static var answersEachKey: Bool { true }
@@ -91,7 +91,7 @@ struct CompareStrings: ReadOperation {
 
     static let commands: [DataCommand] = .single(
         "lcs", arity: -3, [.readonly], keys: .run(1, 2, [.readOnly, .access]), .string, since: "7.0.0", complexity: "O(N*M)",
-        "Finds the longest common subsequence of two values of one shard."
+        "Finds the longest common subsequence of two values."
     ) { try parse($0) }
 
     /// `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`

@@ -25,12 +25,12 @@ package struct SetStrings: WriteOperation {
         DataCommand(
             "mset", arity: -3, .slowWrite, keys: .run(1, -1, step: 2, [.overwrite, .update]), .string,
             tips: [.askSeveralShards, .allSucceed], since: "1.0.1", complexity: "O(N)",
-            "Sets the values of one or more keys of one shard, all or nothing."
+            "Sets the values of one or more keys, all or nothing."
         ) { .write(SetStrings(pairs: try pairs(of: $0)), .ok) },
         DataCommand(
             "msetnx", arity: -3, .slowWrite, keys: .run(1, -1, step: 2, [.overwrite, .insert]), .string,
             tips: [.askSeveralShards, .minimum], since: "1.0.1", complexity: "O(N)",
-            "Sets the values of one or more keys of one shard, only when none of the keys exists."
+            "Sets the values of one or more keys, only when none of the keys exists."
         ) { .write(SetStrings(pairs: try pairs(of: $0), onlyIfAbsent: true), .oneOrZero) },
     ]
 

@@ -29,7 +29,7 @@ enum TransactionCommands {
             return .execute(transaction)
         },
         CommandSpecification(
-            "multi", arity: 1, flags, .transactions, since: "1.2.0", "Starts a transaction for keys of one shard.",
+            "multi", arity: 1, flags, .transactions, since: "1.2.0", "Starts a transaction.",
             traits: .isNeverQueued
         ) { _, client, _ in
             guard client.transaction == nil else { throw RequestError("ERR MULTI calls can not be nested") }
