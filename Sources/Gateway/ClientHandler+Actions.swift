@@ -40,7 +40,8 @@ extension ClientHandler {
             routed(sequence, to: shard)
         case .mutation(let mutation, let form):
             // A change of all shards takes several steps, which no command of this client may overtake.
-            guard let sequence = begin(action, mutation.isClusterWide ? .alone : kind(ofWrite: mutation.keys), form, client) else { return }
+            let kind: ClientFlow.Kind = mutation.isClusterWide ? .alone : kind(ofWrite: mutation.keys, [.mutation(mutation)])
+            guard let sequence = begin(action, kind, form, client) else { return }
             if client.tracking != nil { ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
             let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
             let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] reply in
@@ -112,9 +113,11 @@ extension ClientHandler {
         return true
     }
 
-    private func kind(ofWrite keys: @autoclosure () -> CommandKeys) -> ClientFlow.Kind {
+    private func kind(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command]) -> ClientFlow.Kind {
         guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
-        return gateway.service.placement(of: all) == .severalShards ? .spanning : .mutation
+        guard gateway.service.placement(of: all) == .severalShards else { return .mutation }
+        // The coordinator orders writes only by the keys that they name.
+        return commands().contains { $0.operation?.hasKeyPatterns == true } ? .alone : .spanning
     }
 
     private func kind(of procedure: Procedure) -> ClientFlow.Kind {
@@ -206,7 +209,7 @@ extension ClientHandler {
         var keys: [Key] { queued.keys + watched.map(\.key) }
         let isLogged = writes || isPlain && order.logsRead(of: keys)
         let mustWait = concernsAllShards || !isPlain && (!writes || order.holdsPublications)
-        var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? kind(ofWrite: .several(keys)) : .query
+        var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? kind(ofWrite: .several(keys), commands) : .query
         // Transactions across shards are answered in any order, and so would be their messages.
         if kind == .spanning, !isPlain { kind = .alone }
         guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }

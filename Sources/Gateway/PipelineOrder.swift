@@ -41,7 +41,8 @@ final class PipelineOrder {
 
     /// Whether writes are under way, or will be once the held procedures are sent.
     private var hasWrites: Bool {
-        handler.flow.underway > 0 && (handler.flow.kind == .mutation || handler.flow.underway == procedures.count)
+        handler.flow.underway > 0
+            && (handler.flow.kind == .mutation || handler.flow.kind == .procedure && handler.flow.underway == procedures.count)
     }
 
     /// Whether a command of another kind may go along with the writes. Otherwise it waits for them, which slows its client down.

@@ -176,7 +176,10 @@ import Testing
         #expect(world.replies == [.outcome(.failed(.keysElsewhere))])
         let finish = try handOver(from: "a", to: "b", low, Shard("other"))
         let flush = Transaction(conditions: [], commands: [.query(.get(key: bytes("x"))), .mutation(.write(Flush()))])
-        #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .outcome(.failed(.keysElsewhere)))
+        // It concerns all shards, and this router has no coordinator.
+        let text =
+            "the transaction has a command for all keys: an atomic command can use several shards once every node runs decree 0.3.0 or newer"
+        #expect(try reply(to: .command(.mutation(.transaction(flush)))) == .failed(.crossShard(text)))
         try finish()
         #expect(try get("x") == found("old"))
         #expect(high.table.table.appliedUpTo == 1, "it has only its session")

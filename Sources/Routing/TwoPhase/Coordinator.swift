@@ -61,7 +61,7 @@ final class Coordinator {
     /// The reply is `ServiceReply.belowLevel` if a shard takes no part in transactions yet. Nothing has happened then.
     func execute(_ command: Command, completion: @escaping Completion) {
         guard case .mutation(let mutation) = command else { return SpanningCommand(command, self, completion: completion).begin() }
-        lines.add(KeyLines.Write(mutation, router.cluster, arrivedAt: clock.now(), completion: completion))
+        lines.add(KeyLines.Write(mutation, layout(), arrivedAt: clock.now(), completion: completion))
     }
 
     private func start(_ batch: KeyLines.Batch) {

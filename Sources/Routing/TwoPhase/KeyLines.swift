@@ -14,20 +14,22 @@ final class KeyLines {
         let keys: [Key]
         let arrivedAt: Instant
         let completion: (ServiceReply) -> Void
-        /// Nil if it has to go alone: it has conditions, or its answer may be too long.
+        /// Nil if it has to go alone: it has conditions, or its answer may be too long. So does one that reads in one shard what it needs in
+        /// another. Its effects may be of any size, and a common run would report only the last change of each key.
         fileprivate let kind: Kind?
 
-        init(_ mutation: Mutation, _ cluster: ClusterDescription, arrivedAt: Instant, completion: @escaping (ServiceReply) -> Void) {
+        init(_ mutation: Mutation, _ layout: ShardLayout, arrivedAt: Instant, completion: @escaping (ServiceReply) -> Void) {
             (self.mutation, self.arrivedAt, self.completion) = (mutation, arrivedAt, completion)
             var seen: Set<Key> = []
             keys = mutation.keys.all.filter { seen.insert($0).inserted }
             let isPlain: Bool =
                 Command.mutation(mutation).asTransaction.map {
                     $0.conditions.isEmpty && $0.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
+                        && ShardParts($0, layout) != nil
                 }
                 ?? false
             let needsRoom: Bool = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
-            kind = isPlain && !mutation.isFlush ? Kind(shards: Set(keys.map(cluster.ordinal)), needsRoom: needsRoom) : nil
+            kind = isPlain && !mutation.isFlush ? Kind(shards: Set(keys.map(layout.cluster.ordinal)), needsRoom: needsRoom) : nil
         }
 
         fileprivate var commands: [Command] { Command.mutation(mutation).asTransaction?.commands ?? [] }
