@@ -33,9 +33,8 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             guard cluster.waitUntilServing() else { return }
-            var (client, listener) = (
-                try RESPClient(cluster.nodes[0].client, seconds: 20), try RESPClient(cluster.nodes[0].client, seconds: 20)
-            )
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            var listener = try RESPClient(cluster.nodes[0].client, seconds: 20)
             cluster.expect(Deadline(30).wait { (try? client.ask(["MSET", "a", "0", "b", "0"]))?.text == "OK" }, "MSET is refused")
             _ = try client.ask(["CONFIG", "SET", "notify-keyspace-events", "EA"])
             _ = try listener.ask(["SUBSCRIBE", "__keyevent@0__:rename_to"])
