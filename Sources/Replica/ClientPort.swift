@@ -35,6 +35,8 @@ package protocol ClientPort: AnyObject {
     var deadline: Instant { get }
     var writeCount: Int { get }
     var queryCount: Int { get }
+    /// Whether a caller waits for a write. Each such wait ends by itself, but that of a deferred write may outlast any timeout.
+    var awaitsOutcomes: Bool { get }
 
     func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)

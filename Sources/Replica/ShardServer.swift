@@ -487,6 +487,8 @@ package final class ShardServer: CommandExecutor {
 
     package var expiredKeyCount: Int64 { replica.expiry.removedCount }
 
+    package var awaitsOutcomes: Bool { clients.awaitsOutcomes }
+
     package var load: ShardLoad {
         ShardLoad(
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,

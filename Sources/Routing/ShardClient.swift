@@ -83,6 +83,7 @@ final class ShardClient {
     }
 
     var writeCount: Int { writes.count + deferred.count }
+    var awaitsOutcomes: Bool { deferred.count > 0 || firstWaiting != nil }
     var queryCount: Int { queries.openCount + lockedQueries.all.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
     private var keepAliveAt: Instant { isKeptAlive && isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }

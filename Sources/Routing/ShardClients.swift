@@ -101,5 +101,6 @@ package final class ShardClients: ClientPort {
     }
 
     package var writeCount: Int { others.reduce(main.writeCount) { max($0, $1.writeCount) } }
+    package var awaitsOutcomes: Bool { main.awaitsOutcomes || others.contains(where: \.awaitsOutcomes) }
     package var queryCount: Int { max(main.queryCount, forLongPolls?.queryCount ?? 0) }
 }

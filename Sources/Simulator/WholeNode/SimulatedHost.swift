@@ -170,8 +170,9 @@ extension SimulatedHost: NodeHost {
     /// Commands that came before still get their answers through the replica's own clients.
     private func retire(_ ordinal: Int, until deadline: Instant, _ completion: @escaping (AdministrationReply) -> Void) {
         after(.milliseconds(100)) { [unowned self] in
-            let load = life.shards[ordinal].server.load
-            guard load.writes + load.queries + load.localReads == 0 || simulation.now >= deadline else {
+            let server: ShardServer = life.shards[ordinal].server
+            let load = server.load
+            guard load.writes + load.queries + load.localReads == 0 || simulation.now >= deadline && !server.awaitsOutcomes else {
                 return retire(ordinal, until: deadline, completion)
             }
             life.remove(ordinal)
