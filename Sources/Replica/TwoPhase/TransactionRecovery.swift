@@ -25,7 +25,7 @@ final class TransactionRecovery {
     }
 
     /// A coordinator that lives needs a few round trips. Recovery is safe at any time, and may only cost it another attempt.
-    private static let patience: TimeSpan = .milliseconds(1000)
+    private static let recoveryDelay: TimeSpan = .milliseconds(1000)
     private static let interval: TimeSpan = .milliseconds(100)
     private static let retryDelay: TimeSpan = .milliseconds(250)
 
@@ -41,7 +41,7 @@ final class TransactionRecovery {
 
     init(shard: String, timing: any TimingPort, requestTimeout: TimeSpan, executor: @escaping (ShardID) -> (any CommandExecutor)?) {
         (self.shard, self.timing, self.executor) = (shard, timing, executor)
-        waitMax = max(requestTimeout / 2, Self.patience * 2)
+        waitMax = max(requestTimeout / 2, Self.recoveryDelay * 2)
     }
 
     func state(of id: TransactionID) -> OpenTransaction.State? { parts[id]?.open.state }
@@ -52,7 +52,7 @@ final class TransactionRecovery {
     /// Oldest first.
     var overdue: [OverdueTransaction] {
         let now: Instant = timing.now
-        return parts.values.filter { $0.open.isUndecided && now - $0.since >= Self.patience }
+        return parts.values.filter { $0.open.isUndecided && now - $0.since >= Self.recoveryDelay }
             .sorted { ($0.since, $0.open.id) < ($1.since, $1.open.id) }
             .map { OverdueTransaction(open: $0.open, age: now - $0.since, awaited: $0.awaited.sorted()) }
     }
@@ -79,7 +79,7 @@ final class TransactionRecovery {
             if parts[id]?.open.isUndecided == true, open.isUndecided {
                 parts[id]?.open = open
             } else {
-                let wait: TimeSpan = open.state == .locked ? .milliseconds(Int64(open.milliseconds)) : Self.patience
+                let wait: TimeSpan = open.state == .locked ? .milliseconds(Int64(open.milliseconds)) : Self.recoveryDelay
                 parts[id] = Part(open: open, since: now, dueAt: now + wait)
             }
         }
