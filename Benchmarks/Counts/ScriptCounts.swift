@@ -19,7 +19,7 @@ func registerScripts() {
             return Procedure(requests: [[Array("EVALSHA".utf8), source.hash, Array("1".utf8), key]], sources: [source], keys: [key])
         }
         let engine: ScriptEngine = ScriptEngine(cluster: Sample.cluster, wallClockMicroseconds: { 0 })
-        let port: (any QuickProcedurePort)? = engine.port(for: Sample.cluster.shards, on: EmbeddedEventLoop()).quick
+        let port: (any QuickProcedurePort)? = engine.port(for: Sample.cluster.shards.map(\.keys), on: EmbeddedEventLoop()).quick
         let rows: QuickRows = QuickRows(over: MemoryRows(), at: 1, stepsMax: .max / 2)
         var writes: Int = 0
         func run(_ procedure: Procedure) { writes += port?.run(procedure, rows: rows)?.transaction.commands.count ?? 0 }

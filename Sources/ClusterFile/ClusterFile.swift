@@ -14,7 +14,7 @@ import Yams
 /// A node that has been taken out leaves `dc1: removed`.
 /// A shard may have `nodes: [NAME, …]` or `replicas: COUNT`, and the file `replicas: COUNT` for all shards that say neither.
 /// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows.
-/// With `from: SHARD`, a shard gets its keys from another one.
+/// With `from: SHARD`, a shard gets its keys from another one. With `into: SHARD` it gives them all away, and with `removed: true` it has no group.
 /// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum`, `transport: udp|tcp`,
 /// `request-timeout: 5s`, `staleness: 5s`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
@@ -83,10 +83,15 @@ package enum ClusterFile {
         let ids = try replicas(
             from: &fields, nodes: nodes, leader: leader, witnesses: witnesses, usualReplicas: usualReplicas, &placement)
         let source = try fields.optionalText("from").map { ShardID(name: $0) }
+        let target: ShardID? = try fields.optionalText("into").map { ShardID(name: $0) }
+        let removed: String? = try fields.optionalText("removed")
+        guard removed == nil || removed?.lowercased() == "true" else {
+            throw fields.problem("removed", "write true, or leave the field out")
+        }
         try fields.refuseOthers()
         return ShardDescription(
             id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: ids, source: source,
-            witnesses: witnesses)
+            witnesses: witnesses, target: target, isRemoved: removed != nil)
     }
 
     private static func node(

@@ -17,7 +17,7 @@ package struct LogExploration {
         package let transitions: Int
     }
 
-    package static var all: [LogExploration] { [split(attempts: 3, writes: 2), commit(recoveries: 2)] }
+    package static var all: [LogExploration] { [split(attempts: 3, writes: 2), merge(attempts: 3, writes: 2), commit(recoveries: 2)] }
 
     package let name: String
     package let summary: String
@@ -29,6 +29,17 @@ package struct LogExploration {
             name: "split", summary: "two keys move to a new shard; \(attempts) attempts overlap, and clients write \(writes) times"
         ) {
             try search(from: SplitState(attempts: attempts, writes: writes), statesMax: $0)
+        }
+    }
+
+    /// The same for a shard that has keys of its own, and may be flushed meanwhile.
+    package static func merge(attempts: Int, writes: Int) -> LogExploration {
+        LogExploration(
+            name: "merge",
+            summary:
+                "two keys move to a shard that serves others; \(attempts) attempts overlap, clients write \(writes) times, and one flushes"
+        ) {
+            try search(from: SplitState(attempts: attempts, writes: writes, isMerge: true), statesMax: $0)
         }
     }
 

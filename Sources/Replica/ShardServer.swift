@@ -103,8 +103,11 @@ package final class ShardServer: CommandExecutor {
 
     /// Switches to other nodes, another placement or other receivers. Limits and timing have to stay the same.
     package func use(_ next: Settings) {
-        let areReceiversNew = next.receivers.map(\.keys) != settings.receivers.map(\.keys)
+        let areReceiversNew =
+            next.receivers.map(\.id) != settings.receivers.map(\.id) || next.receivers.map(\.keys) != settings.receivers.map(\.keys)
+            || next.target?.id != settings.target?.id
         settings = next
+        procedurePort?.use(keys: next.possibleKeys)
         clients.peers = next.peers
         snapshots.peers = next.peers
         claim?.peers = next.peers
@@ -394,31 +397,15 @@ package final class ShardServer: CommandExecutor {
     // MARK: Moving keys
 
     private func makeSenders() -> KeySenders {
-        func makeSender(_ receiver: ShardDescription) -> KeySender {
-            let access = KeySender.Access(
-                write: { [unowned self] mutation, completion in
-                    execute(.mutation(mutation), isLocal: false) { [weak self] reply in
-                        // Blocked clients have to move to the new shard, and no change of a key would wake them.
-                        if case .transfer(.handOver) = mutation { self?.blockedClients?.changed(nil) }
-                        completion(reply)
-                    }
-                },
-                read: { [unowned self] query, completion in
-                    // The table has to report changes from here on.
-                    updateChangeReporting()
-                    execute(.query(query), isLocal: true, completion: completion)
-                },
-                receiver: { [unowned self] command, completion in
-                    guard let other = shard(receiver.id) else { return completion(.failed(.unavailable("there is no such shard"))) }
-                    other.execute(command, isLocal: false, completion: completion)
-                }, time: { [unowned self] in replica.expiry.time ?? 0 })
-            return KeySender(
-                receiver, access, timing, limits: settings.limits,
-                holdMax: settings.cluster.requestTimeout / 4, electionTimeout: replica.group.settings.electionTimeout)
-        }
-        return KeySenders(settings.receivers.map(makeSender), hasKeys: settings.shard.source == nil, timing) { [unowned self] in
-            execute(.query(.transfers), isLocal: false, completion: $0)
-        }
+        let host: KeySenders.Host = KeySenders.Host(
+            execute: { [unowned self] command, isLocal, completion in
+                // The table has to report changes from a sender's first read on.
+                if isLocal { updateChangeReporting() }
+                execute(command, isLocal: isLocal, completion: completion)
+            }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.time ?? 0 },
+            // Blocked clients have to move to the new shard, and no change of a key would wake them.
+            keysHaveLeft: { [weak self] in self?.blockedClients?.changed(nil) }, hasParts: { [unowned self] in transactions.hasParts })
+        return KeySenders(settings, host, timing)
     }
 
     // MARK: Administration
@@ -445,17 +432,19 @@ package final class ShardServer: CommandExecutor {
             } else {
                 completion(.error("this node knows of no tables of \(name) that differ: look with decree status"))
             }
-        case .giveKeys(let receiver): completion(giveKeys(to: receiver))
+        case .giveKeys(let link):
+            completion(refusalOfTransfers ?? senders.start(link))
+            updateChangeReporting()
+        case .callOff(let receiver):
+            if let refusal = refusalOfTransfers { completion(refusal) } else { senders.callOff(receiver, completion: completion) }
         case .decide(let id, let commits): transactions.decide(id, commits: commits, completion: completion)
         }
         timing.requestIteration()
     }
 
-    private func giveKeys(to receiver: ShardID) -> AdministrationReply {
+    private var refusalOfTransfers: AdministrationReply? {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        guard replica.status.level >= .third else { return AdministrationReply(.levelIsTooLow) }
-        defer { updateChangeReporting() }
-        return senders.start(receiver)
+        return replica.status.level >= .third ? nil : AdministrationReply(.levelIsTooLow)
     }
 
     private func changeMembers(_ input: Input) -> AdministrationReply {

@@ -12,15 +12,19 @@ extension ShardServer {
         package let limits: ShardLimits
         /// The shards that get keys from this one.
         package let receivers: [ShardDescription]
+        /// The shard into which this one is merged, with the keys that it gets.
+        package let target: ShardDescription?
         /// The keys that the shard has before it is split. Nil for a group that serves any key.
         package let firstRange: KeyRange?
 
         package init(
             shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings, group: Paxos.Settings = Paxos.Settings(),
-            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], firstRange: KeyRange? = nil
+            limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], target: ShardDescription? = nil,
+            firstRange: KeyRange? = nil
         ) {
             self.firstRange = firstRange
             self.receivers = receivers
+            self.target = target
             self.shard = shard
             self.node = node
             self.nodes = nodes
@@ -28,6 +32,9 @@ extension ShardServer {
             self.group = group
             self.limits = limits
         }
+
+        /// The keys that the shard may serve, now or later.
+        package var possibleKeys: [KeyRange] { ([shard] + receivers).map(\.keys) }
 
         var firstMembers: [NodeID] { shard.nodes ?? nodes }
         /// The other nodes, those that should have full replicas first.

@@ -8,7 +8,8 @@ package enum ShardTask: Hashable, Sendable {
     case replace(NodeID)
     case trust(NodeID)
     case setMembers([NodeID])
-    case giveKeys(to: ShardID)
+    case giveKeys(KeyTransfer.Link)
+    case callOff(split: ShardID)
     case decide(TransactionID, commits: Bool)
 }
 

@@ -1,7 +1,7 @@
 import Paxos
 package import Replica
 package import ShardState
-import Sharding
+package import Sharding
 
 /// A request of an operator to one shard's replica on this node. It uses the names of the cluster file.
 package enum AdministrationRequest: Hashable, Sendable {
@@ -21,6 +21,10 @@ package enum AdministrationRequest: Hashable, Sendable {
     case removeReplica(shard: String)
     /// Moves the keys of a shard from its source. Answered by `done` once they have moved, and by `progress` until then.
     case takeKeys(shard: String)
+    /// Moves all keys of a shard to its target, with the same answers.
+    case merge(shard: String)
+    /// Ends the split that was to make a shard; answered by `done`.
+    case callOff(shard: String)
     /// Commits or aborts a shard's part of a transaction whose other participants are lost; answered by `done`.
     case decide(shard: String, TransactionID, commits: Bool)
     /// Concerns the whole node.
@@ -53,6 +57,7 @@ package protocol NodeHost: AnyObject {
     /// `ordinal` is that of `Router.group`.
     func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
+    func removeReplica(ofRemoved shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void)
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
 }
 
@@ -65,18 +70,38 @@ extension Router {
         case .trust(let shard, let name): withNodes([name], completion) { administer(shard, .trust($0[0]), completion) }
         case .setMembers(let shard, let names): withNodes(names, completion) { administer(shard, .setMembers($0), completion) }
         case .decide(let shard, let id, let commits): administer(shard, .decide(id, commits: commits), completion)
-        case .takeKeys(let shard):
+        case .takeKeys(let shard): askSource(of: shard, completion) { .giveKeys(.split(to: $0.rawValue)) }
+        case .callOff(let shard): askSource(of: shard, completion) { .callOff(split: $0) }
+        case .merge(let shard):
             withOrdinal(of: shard, completion) { ordinal in
-                let id = group(ordinal).id
-                guard let source = cluster.shards.firstIndex(where: { $0.id == group(ordinal).source }) else {
-                    return completion(.error("the cluster file does not say from which shard \(shard) gets its keys: write from: NAME"))
+                guard let target = group(ordinal).target else {
+                    return completion(.error("the cluster file does not say into which shard \(shard) is merged: write into: NAME"))
                 }
-                administer(source, cluster.shards[source].name, .giveKeys(to: id), completion)
+                administer(ordinal, shard, .giveKeys(.mergeInto(target.rawValue)), completion)
             }
         case .addReplica(let shard, let isWitness):
             withOrdinal(of: shard, completion) { host?.addReplica(ofShard: $0, isWitness: isWitness, completion: completion) }
         case .node(let request): host?.perform(request, completion: completion)
-        case .removeReplica(let shard): withOrdinal(of: shard, completion) { host?.removeReplica(ofShard: $0, completion: completion) }
+        case .removeReplica(let shard):
+            if let removed = cluster.removedShards.first(where: { $0.name == shard }) {
+                host?.removeReplica(ofRemoved: removed, completion: completion)
+            } else {
+                withOrdinal(of: shard, completion) { host?.removeReplica(ofShard: $0, completion: completion) }
+            }
+        }
+    }
+
+    private func askSource(of shard: String, _ completion: @escaping (AdministrationReply) -> Void, _ task: (ShardID) -> ShardTask) {
+        withOrdinal(of: shard, completion) { ordinal in
+            guard let source = cluster.shards.firstIndex(where: { $0.id == group(ordinal).source }) else {
+                let isRemoved: Bool = cluster.removedShards.contains { $0.id == group(ordinal).source }
+                return completion(
+                    .error(
+                        isRemoved
+                            ? "\(shard) has its keys already"
+                            : "the cluster file does not say from which shard \(shard) gets its keys: write from: NAME"))
+            }
+            administer(source, cluster.shards[source].name, task(group(ordinal).id), completion)
         }
     }
 

@@ -4,7 +4,7 @@ import Replica
 import ShardState
 import Sharding
 
-/// A shard whose sources serve its keys until the keys have moved (docs/protocol.md, "Moving keys"). This node does not know when that happens.
+/// A range of keys that other shards serve until it has moved to its owner (docs/protocol.md, "Moving keys"). This node does not know when that happens.
 final class ArrivingShard: CommandExecutor {
     private let own: () -> any CommandExecutor
     /// The names of the shard itself, its source, and so on.
@@ -13,26 +13,31 @@ final class ArrivingShard: CommandExecutor {
     /// For reads of this node's own replicas, which may be behind. If these asked the leader, a later local read could return older data.
     private let localRoute: KeyRoute
 
-    /// `holders` are the shard itself, its source, that one's source, and so on. Commands for its keys have gone to `earlier` so far.
+    /// `holders` are the shard itself, the one from which it gets the keys, and so on. Commands for these keys have gone to `earlier` so far.
     init(
-        _ shard: ShardDescription, lineage: [String], holders: [() -> any CommandExecutor], earlier: ArrivingShard?, timeMax: TimeSpan,
+        firstKey: [UInt8], lineage: [String], holders: [() -> any CommandExecutor], earlier: [ArrivingShard], timeMax: TimeSpan,
         clock: RouterClock
     ) {
         func makeRoute(isLocal: Bool) -> KeyRoute {
-            KeyRoute(name: shard.name, firstKey: shard.keys.lower, isLocal: isLocal, timeMax: timeMax, clock: clock, holders: holders)
+            KeyRoute(name: lineage[0], firstKey: firstKey, isLocal: isLocal, timeMax: timeMax, clock: clock, holders: holders)
         }
         (own, self.lineage) = (holders[0], lineage)
         route = makeRoute(isLocal: false)
         localRoute = makeRoute(isLocal: true)
-        if let earlier { route.follow(earlier.route) }
+        for other in earlier { route.follow(other.route) }
     }
 
     var hasArrived: Bool { route.hasArrived }
+    var isIdle: Bool { route.isIdle }
+
+    func isDirect(isLocal: Bool) -> Bool { (isLocal ? localRoute : route).isDirect }
 
     /// The name of the shard that was last known to serve the keys.
     var holder: String { lineage[route.candidates.count - 1] }
 
-    func locate(completion: @escaping (ServiceReply) -> Void) { route.locate(completion: completion) }
+    func locate(isLocal: Bool = false, completion: @escaping (ServiceReply) -> Void) {
+        (isLocal ? localRoute : route).locate(completion: completion)
+    }
 
     var featureLevel: UInt16 { min(own().featureLevel, route.server.featureLevel) }
     var hasTable: Bool { own().hasTable && route.server.hasTable }

@@ -7,6 +7,7 @@ import Sharding
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.
 ///
 /// A new shard needs the change only if its source had handed the keys over before it applied the change. Otherwise the copy includes it.
+/// A shard into which others are merged gets it last. Otherwise keys could reach it between its own flush and that of their former shard.
 final class ClusterWideChange {
     private let mutation: Mutation
     private let cluster: ClusterDescription
@@ -16,6 +17,8 @@ final class ClusterWideChange {
     private let completion: (ServiceReply) -> Void
     private var replies: [ServiceReply] = []
     private var openCount: Int = 0
+    /// Shards into which others are merged, by ordinal, and `mayBeApplied` for each.
+    private var postponed: [Int: Bool] = [:]
 
     /// The change waits at most `timeMax` for a hand-over.
     init(
@@ -30,12 +33,22 @@ final class ClusterWideChange {
         deadline = clock.now() + timeMax
     }
 
-    func begin() { begin(in: cluster.shards.filter { $0.source == nil }, mayBeApplied: false) }
+    func begin() {
+        openCount += 1
+        begin(in: cluster.shards.filter { $0.source.flatMap { cluster.history[$0] }?.isRemoved ?? true }, mayBeApplied: false)
+        end(nil)
+    }
 
     /// `mayBeApplied`: the source has applied the change, so the copied keys may include it.
     private func begin(in shards: [ShardDescription], mayBeApplied: Bool) {
-        openCount += shards.count
-        for shard in shards { apply(in: shard, mayBeApplied: mayBeApplied) }
+        for shard in shards {
+            if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
+                postponed[ordinal] = mayBeApplied
+            } else {
+                openCount += 1
+                apply(in: shard, mayBeApplied: mayBeApplied)
+            }
+        }
     }
 
     private func apply(in shard: ShardDescription, mayBeApplied: Bool) {
@@ -54,13 +67,13 @@ final class ClusterWideChange {
         let isDone = own == .outcome(.done)
         executor(shard.id).execute(.query(.transfers), isLocal: false) { [self] reply in
             guard let transfers = reply.transfers else { return end(isDone ? .failed(.partlyApplied) : own) }
-            if transfers.hasHandedOver(partOf: shard) { return end(.failed(.outdatedMap(shard, hasWritten: isDone))) }
+            if transfers.handedOverPart(of: shard) != nil { return end(.failed(.outdatedMap(shard, hasWritten: isDone))) }
             let receivers = cluster.shards.filter { $0.source == shard.id }
-            if isDone, receivers.contains(where: { transfers[$0.id.rawValue]?.stage == .handingOver }) {
+            if isDone, receivers.contains(where: { transfers[.split(to: $0.id.rawValue)]?.stage == .handingOver }) {
                 return retry(or: .partlyApplied) { [self] in findReceivers(of: shard, after: own) }
             }
             for receiver in receivers {
-                if transfers[receiver.id.rawValue]?.stage ?? .copying >= .handedOver {
+                if transfers[.split(to: receiver.id.rawValue)]?.stage ?? .copying >= .handedOver {
                     begin(in: [receiver], mayBeApplied: isDone)
                 } else if isDone, case .changeLibraries = mutation {
                     offer(to: receiver)
@@ -81,10 +94,14 @@ final class ClusterWideChange {
         if clock.now() < deadline { clock.later(RouterClock.retryDelay, body) } else { end(.failed(failure)) }
     }
 
-    private func end(_ reply: ServiceReply) {
-        replies.append(reply)
+    private func end(_ reply: ServiceReply?) {
+        if let reply { replies.append(reply) }
         openCount -= 1
         guard openCount == 0 else { return }
+        if let ordinal = postponed.keys.min(), let mayBeApplied = postponed.removeValue(forKey: ordinal) {
+            openCount += 1
+            return apply(in: cluster.shards[ordinal], mayBeApplied: mayBeApplied)
+        }
         guard let failure = replies.first(where: { $0 != .outcome(.done) }) else { return completion(.outcome(.done)) }
         let isExact = !failure.isDefiniteFailure || replies.allSatisfy(\.isDefiniteFailure)
         completion(isExact ? failure : .failed(.partlyApplied))
@@ -104,11 +121,6 @@ extension Mutation {
 }
 
 extension KeyTransfers {
-    /// Whether the shard has handed over keys that this node's map still gives it.
-    func hasHandedOver(partOf shard: ShardDescription) -> Bool {
-        all.contains { $0.receiver != nil && $0.stage > .copying && shard.keys.contains($0.keys.lower) }
-    }
-
     /// Whether the shard serves these keys and gives none of them away, and no hand-over of others is open.
     func keepsApart(_ keys: [[UInt8]]) -> Bool {
         keys.allSatisfy(serves)

@@ -51,7 +51,8 @@ final class KeyRoute {
     private var lastNumber: UInt64 = 0
     /// The number of commands in flight at a former shard.
     private var inFlightCount: Int = 0
-    private var isHeld: Bool = false
+    /// The earlier routes that still have commands.
+    private var awaitedCount: Int = 0
     private var isProceeding: Bool = false
 
     /// With `isLocal` it asks this node's own replicas. A command that no shard takes is refused after `timeMax`.
@@ -77,14 +78,13 @@ final class KeyRoute {
     /// Commands go straight to the new shard.
     var isDirect: Bool { hasArrived && isIdle }
 
-    private var isIdle: Bool { waiting.isEmpty && inFlightCount == 0 && !isHeld }
+    var isIdle: Bool { waiting.isEmpty && inFlightCount == 0 && awaitedCount == 0 }
 
     /// Commands for these keys have taken another route so far. Those that are still on it come first.
     func follow(_ earlier: KeyRoute) {
-        guard !earlier.isIdle else { return }
-        isHeld = true
+        awaitedCount += 1
         earlier.locate { [self] _ in
-            isHeld = false
+            awaitedCount -= 1
             proceed()
         }
     }
@@ -108,7 +108,7 @@ final class KeyRoute {
         guard !isProceeding else { return }
         isProceeding = true
         defer { isProceeding = false }
-        while !isHeld, !waiting.isEmpty {
+        while awaitedCount == 0, !waiting.isEmpty {
             if let location {
                 send(waiting.removeFirst(), to: location)
             } else if inFlightCount > 0 {

@@ -31,10 +31,7 @@ package protocol NodeDescriber: AnyObject {
 /// otherwise (MSET). Confined to one thread, which is that of its executors.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
-    /// In the order of `cluster.shards`. A shard that comes from a split is wrapped in an `ArrivingShard`.
-    private var shards: [any CommandExecutor] = []
-    /// The shards without those wrappers.
-    private var plainShards: [ShardID: any CommandExecutor] = [:]
+    private let routes: KeyRoutes
     /// The group of the cluster's map. It owns no keys, so only operators reach it.
     package var map: (any CommandExecutor)?
     private let clock: RouterClock
@@ -56,28 +53,27 @@ package final class Router: CommandService {
         self.describer = describer
         self.random = random
         self.clock = clock
+        routes = KeyRoutes(clock: clock)
         use(cluster, shards: shards)
     }
 
-    /// Switches to a cluster that has all current shards, and perhaps new ones. Commands in flight keep their order.
+    /// Switches to another map. Commands in flight keep their order.
     package func use(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
         invariant(next.shards.count == executors.count && !executors.isEmpty, "every shard of the cluster has an executor")
-        var routed = Dictionary(uniqueKeysWithValues: zip(cluster.shards.map(\.id), shards))
-        for (shard, executor) in zip(next.shards, executors) where routed[shard.id] == nil {
-            plainShards[shard.id] = executor
-            if reportsChanges { executor.reportChanges(true) }
-            // Each shard is listed after its source.
-            routed[shard.id] = shard.source.map { arriving(shard, of: next, earlier: routed[$0] as? ArrivingShard) } ?? executor
+        if reportsChanges {
+            for (shard, executor) in zip(next.shards, executors) where routes.shards[shard.id] == nil { executor.reportChanges(true) }
+            for shard in next.removedShards { routes.shards[shard.id]?.reportChanges(false) }
         }
         cluster = next
-        shards = next.shards.compactMap { routed[$0.id] }
+        routes.use(next, executors: executors, timeMax: handOverMax)
         replicasOfEachWrite = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
 
-    private func arriving(_ shard: ShardDescription, of next: ClusterDescription, earlier: ArrivingShard?) -> ArrivingShard {
-        let lineage = sequence(first: shard) { shard in next.shards.first { $0.id == shard.source } }
-        let holders: [() -> any CommandExecutor] = lineage.map { holder in { [unowned self] in known(holder.id) } }
-        return ArrivingShard(shard, lineage: lineage.map(\.name), holders: holders, earlier: earlier, timeMax: handOverMax, clock: clock)
+    /// The shards have the first lanes, in the order of `cluster.shards`.
+    private var lanes: [any CommandExecutor] { routes.lanes }
+
+    private func lane(of key: Key, isLocal: Bool = false) -> Int? {
+        cluster.ordinal(owning: key).map { routes.lane(of: key, ordinal: $0, isLocal: isLocal) }
     }
 
     /// From now on commands may have keys in several shards.
@@ -85,27 +81,22 @@ package final class Router: CommandService {
 
     package var transactionCounts: TransactionCounts { coordinator?.counts ?? TransactionCounts() }
 
-    func layout() -> ShardLayout { ShardLayout(cluster, shards: shards) }
+    func layout() -> ShardLayout { ShardLayout(cluster, routes: routes.routes) }
 
     /// How long a command waits for keys that are being handed over.
     private var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
 
-    private func known(_ id: ShardID) -> any CommandExecutor {
-        guard let executor = plainShards[id] else { fatalError("invariant violated: a router keeps its shards") }
-        return executor
-    }
-
     /// Reaches the shard directly, even if its source still serves its keys.
-    package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { plainShards[id] }
+    package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
 
     /// The shards have the first ordinals, and the map has the last.
-    package func group(_ ordinal: Int) -> ShardDescription { ordinal < shards.count ? cluster.shards[ordinal] : cluster.map }
+    package func group(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
 
     func ordinal(ofGroup name: String) -> Int? {
-        map != nil && name == ClusterDescription.mapName ? shards.count : cluster.shards.firstIndex { $0.name == name }
+        map != nil && name == ClusterDescription.mapName ? shardCount : cluster.shards.firstIndex { $0.name == name }
     }
 
-    func executor(ofGroup ordinal: Int) -> any CommandExecutor { (ordinal == shards.count ? map : nil) ?? shards[ordinal] }
+    func executor(ofGroup ordinal: Int) -> any CommandExecutor { (ordinal == shardCount ? map : nil) ?? lanes[ordinal] }
 
     @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
         switch request {
@@ -114,8 +105,9 @@ package final class Router: CommandService {
             coordinate(.mutation(.procedure(procedure)), completion) { completion(.failed(.strayedBelowLevel)) }
         case .localQuery(let query): return route(.query(query), isLocal: true, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
-            let page = Query.scan(after: ScanCursor(rawValue: cursor).after, count: count, pattern: pattern, kind: kind, in: database)
-            scan(from: ScanCursor(rawValue: cursor), page, isLocal: isLocal, completion: completion)
+            scan(from: ScanCursor(rawValue: cursor), isLocal: isLocal, completion: completion) {
+                .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database)
+            }
         case .count(let isLocal, let database):
             counts(isLocal: isLocal, in: database, failure: completion) { completion(.outcome(.integer($0.reduce(0, &+)))) }
         case .databaseSizes: databaseSizes(completion: completion)
@@ -127,19 +119,19 @@ package final class Router: CommandService {
     package func placement(of keys: [Key]) -> KeyPlacement {
         var (first, placement): (Int?, KeyPlacement) = (nil, .oneShard)
         for key in keys {
-            guard let ordinal = cluster.ordinal(owning: key) else { return .unowned(noShard(key)) }
-            if ordinal != first ?? ordinal { placement = .severalShards }
-            first = ordinal
+            guard let lane = lane(of: key) else { return .unowned(noShard(key)) }
+            if lane != first ?? lane { placement = .severalShards }
+            first = lane
         }
         return placement
     }
 
     package func featureLevel(of key: [UInt8]?) -> UInt16 {
-        guard let key else { return shards[0].featureLevel }
-        return cluster.ordinal(owning: key).map { shards[$0].featureLevel } ?? 0
+        guard let key else { return lanes[0].featureLevel }
+        return lane(of: key).map { lanes[$0].featureLevel } ?? 0
     }
 
-    package func hasTable(for key: [UInt8]) -> Bool { cluster.ordinal(owning: key).map { shards[$0].hasTable } ?? false }
+    package func hasTable(for key: [UInt8]) -> Bool { lane(of: key).map { lanes[$0].hasTable } ?? false }
 
     package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? {
         let key: Key? =
@@ -149,7 +141,7 @@ package final class Router: CommandService {
             case .none: nil
             }
         guard let key, let ordinal = cluster.ordinal(owning: key) else { return nil }
-        return shards[ordinal].answerAtOnce(command).map { ($0, ordinal) }
+        return lanes[routes.lane(of: key, ordinal: ordinal)].answerAtOnce(command).map { ($0, ordinal) }
     }
 
     /// Commands from now on go to this executor. The earlier one still answers those that it has.
@@ -157,14 +149,13 @@ package final class Router: CommandService {
         if id == ClusterDescription.mapID { map = executor }
         guard let ordinal = cluster.shards.firstIndex(where: { $0.id == id }) else { return }
         if reportsChanges {
-            known(id).reportChanges(false)
+            routes.known(id).reportChanges(false)
             executor.reportChanges(true)
         }
-        plainShards[id] = executor
-        if cluster.shards[ordinal].source == nil { shards[ordinal] = executor }
+        routes.use(executor, for: id, at: ordinal)
     }
 
-    package var shardCount: Int { shards.count }
+    package var shardCount: Int { cluster.shards.count }
     package private(set) var replicasOfEachWrite = 0
 
     package func statusJSON(completion: @escaping (String) -> Void) { describer.statusJSON(completion: completion) }
@@ -172,7 +163,7 @@ package final class Router: CommandService {
     package func reportChanges(_ isWanted: Bool) {
         guard isWanted != reportsChanges else { return }
         reportsChanges = isWanted
-        for shard in shards { shard.reportChanges(isWanted) }
+        for shard in lanes.prefix(shardCount) { shard.reportChanges(isWanted) }
     }
 
     package func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
@@ -186,13 +177,13 @@ package final class Router: CommandService {
                 completion(.failed(noShard(key)))
                 return nil
             }
-            shards[ordinal].execute(command, isLocal: isLocal, completion: completion)
+            lanes[routes.lane(of: key, ordinal: ordinal, isLocal: isLocal)].execute(command, isLocal: isLocal, completion: completion)
             return ordinal
         case .several(let keys): return route(command, keys: keys, isLocal: isLocal, completion: completion)
         case .none:
             if case .mutation(let mutation) = command, mutation.isClusterWide {
                 change(mutation, completion: completion)
-            } else if shards.count > 1, command.flushesInTransaction {
+            } else if shardCount > 1, command.flushesInTransaction {
                 coordinate(command, completion) { completion(.failed(.allKeysBelowLevel)) }
             } else {
                 // Keyless commands have requests of their own. One that still comes this way goes to the first shard.
@@ -204,10 +195,12 @@ package final class Router: CommandService {
 
     private func change(_ mutation: Mutation, completion: @escaping (ServiceReply) -> Void) {
         let inEachShard: () -> Void = { [self] in
-            ClusterWideChange(mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: known, completion: completion)
-                .begin()
+            ClusterWideChange(
+                mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: routes.known, completion: completion
+            )
+            .begin()
         }
-        guard mutation.isFlush, 2...Self.flushedTogetherMax ~= shards.count else { return inEachShard() }
+        guard mutation.isFlush, 2...Self.flushedTogetherMax ~= shardCount else { return inEachShard() }
         coordinate(.mutation(mutation), completion, orBelowLevel: inEachShard)
     }
 
@@ -220,19 +213,19 @@ package final class Router: CommandService {
         var ordinals: [Int] = []
         ordinals.reserveCapacity(keys.count)
         for key in keys {
-            guard let ordinal = cluster.ordinal(owning: key) else {
+            guard let lane = lane(of: key, isLocal: isLocal) else {
                 completion(.failed(noShard(key)))
                 return nil
             }
-            ordinals.append(ordinal)
+            ordinals.append(lane)
         }
-        if shards.count > 1, command.flushesInTransaction {
+        if shardCount > 1, command.flushesInTransaction {
             coordinate(command, completion) { completion(.failed(.allKeysBelowLevel)) }
         } else if let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) {
             span(command, keys, ordinals, other: other, isLocal: isLocal, completion: completion)
         } else {
             execute(command, at: ordinals.first ?? 0, isLocal: isLocal, completion: completion)
-            return ordinals.first
+            return ordinals.first.flatMap { $0 < shardCount ? $0 : nil }
         }
         return nil
     }
@@ -241,7 +234,7 @@ package final class Router: CommandService {
     private func span(
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void
     ) {
-        let (cluster, executors): (ClusterDescription, [any CommandExecutor]) = (cluster, shards)
+        let (cluster, executors): (ClusterDescription, [any CommandExecutor]) = (cluster, lanes)
         if let wait = SplitWait(command, ordinals: ordinals) { return wait.execute(at: executors, completion: completion) }
         let split: () -> SplitCommand? = { SplitCommand(command, keys: keys, ordinals: ordinals) }
         // `WATCH` need not begin for all keys at once. After `READONLY` each shard stands by itself.
@@ -250,33 +243,48 @@ package final class Router: CommandService {
         coordinate(command, completion) {
             if let split = split() { return split.execute(at: executors, isLocal: false, completion: completion) }
             let names: [String] = [0, other].map {
-                "\(KeyText.quoted(Database.name(of: keys[$0]))) is in \(cluster.shards[ordinals[$0]].name)"
+                "\(KeyText.quoted(Database.name(of: keys[$0]))) is in \(cluster.ordinal(owning: keys[$0]).map { cluster.shards[$0].name } ?? "")"
             }
             completion(.failed(.crossShardBelowLevel(names.joined(separator: " and "))))
         }
     }
 
-    /// A shard leaves out the keys that it has handed over. So for a command on all its keys, this node has to know the shards that have received them.
     private func execute(_ command: Command, at ordinal: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
-        let executor = shards[ordinal]
+        let executor = lanes[ordinal]
         if case .mutation(.procedure(let procedure)) = command { return run(procedure, at: ordinal, completion: completion) }
         guard command.concernsAllKeys else { return executor.execute(command, isLocal: isLocal, completion: completion) }
+        guard isLocal else { return execute(onAllKeys: command, at: ordinal, isLocal: false, completion: completion) }
+        // The replicas here may disagree on a hand-over for a moment, and both leave the keys out.
+        let shard: ShardID = cluster.shards[ordinal].id
+        routes.locateMergedKeys(of: ordinal) { [self] failure in
+            guard failure == nil, let ordinal = cluster.shards.firstIndex(where: { $0.id == shard }) else {
+                return completion(failure ?? .keysElsewhere)
+            }
+            execute(onAllKeys: command, at: ordinal, isLocal: true, completion: completion)
+        }
+    }
+
+    /// A shard leaves out the keys that it has handed over. So this node has to know the shards that have received them.
+    private func execute(onAllKeys command: Command, at ordinal: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        let executor: any CommandExecutor = lanes[ordinal]
         executor.execute(command, isLocal: isLocal) { [shard = cluster.shards[ordinal]] reply in
             if case .outcome(.page(next: 1..., _)) = reply { return completion(reply) }
             guard case .outcome = reply, !reply.isDefiniteFailure else { return completion(reply) }
             let hasWritten = if case .mutation = command { true } else { false }
             executor.execute(.query(.transfers), isLocal: isLocal) { answer in
                 guard let transfers = answer.transfers else { return completion(hasWritten ? .failed(.partlyApplied) : answer) }
-                completion(transfers.hasHandedOver(partOf: shard) ? .failed(.outdatedMap(shard, hasWritten: hasWritten)) : reply)
+                completion(transfers.handedOverPart(of: shard) != nil ? .failed(.outdatedMap(shard, hasWritten: hasWritten)) : reply)
             }
         }
     }
 
     /// A shard refuses a script that uses any key which has moved. Another attempt helps only if the keys that the script names are among them.
     private func run(_ procedure: Procedure, at ordinal: Int, completion: @escaping (ServiceReply) -> Void) {
-        let (executor, named) = (shards[ordinal], procedure.keys)
-        executor.execute(.mutation(.procedure(procedure)), isLocal: false) { reply in
+        let (executor, named) = (lanes[ordinal], procedure.keys)
+        executor.execute(.mutation(.procedure(procedure)), isLocal: false) { [hasMerges = cluster.history.hasMerges] reply in
             guard reply == .keysElsewhere else { return completion(reply) }
+            // Merges need the feature level at which the coordinator finds any key.
+            guard !hasMerges else { return completion(.strayed) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
                 guard answer.transfers?.keepsApart(named) == true else { return completion(reply) }
                 completion(.strayed)
@@ -310,8 +318,8 @@ extension Router {
 
     /// Reads this datacenter's replicas.
     private func databaseSizes(completion: @escaping Completion) {
-        gather(shards.count) {
-            shards[$0].execute(.query(.databaseSizes), isLocal: true, completion: $1)
+        gather(shardCount) {
+            lanes[$0].execute(.query(.databaseSizes), isLocal: true, completion: $1)
         } then: { replies in
             var sizes = [Int64](repeating: 0, count: Database.count)
             for reply in replies {
@@ -324,7 +332,7 @@ extension Router {
 
     /// Every key is equally likely, so the probability of a shard is proportional to its number of keys.
     private func randomKey(isLocal: Bool, in database: Database, completion: @escaping Completion) {
-        counts(isLocal: isLocal, in: database, failure: completion) { [self] numbers in
+        counts(isLocal: isLocal, in: database, failure: completion) { [self, shards = lanes] numbers in
             guard let ordinal = Self.drawn(from: numbers, by: random()) else { return completion(.outcome(.value(nil))) }
             shards[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal, completion: completion)
         }
@@ -333,7 +341,7 @@ extension Router {
     private func counts(isLocal: Bool, in database: Database, failure: @escaping Completion, success: @escaping ([Int64]) -> Void) {
         // Every release knows `count`.
         let question = database == .first ? Query.count : .databaseSizes
-        gather(shards.count) {
+        gather(shardCount) {
             execute(.query(question), at: $0, isLocal: isLocal, completion: $1)
         } then: { replies in
             var numbers: [Int64] = []
@@ -362,15 +370,14 @@ extension Router {
 
     /// Reads one page from one shard. Shards follow each other in the order of their ranges. A cursor that no `SCAN` returned ends the
     /// scan, as in Redis.
-    private func scan(from cursor: ScanCursor, _ query: Query, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
-        let ordinal = cursor.ordinal
-        guard ordinal < shards.count else { return completion(.outcome(.page(next: 0, keys: []))) }
-        execute(.query(query), at: ordinal, isLocal: isLocal) { [shardCount = shards.count] reply in
+    private func scan(from cursor: ScanCursor, isLocal: Bool, completion: @escaping Completion, page: (_ after: UInt64) -> Query) {
+        guard let step = ScanStep(at: cursor, in: cluster) else { return completion(.outcome(.page(next: 0, keys: []))) }
+        execute(.query(page(step.after)), at: step.ordinal, isLocal: isLocal) { reply in
             guard case .outcome(.page(let next, let keys)) = reply else { return completion(reply) }
-            let isLast = next == 0 && ordinal + 1 == shardCount
-            let following = next == 0 ? ScanCursor(ordinal: ordinal + 1, after: 0) : ScanCursor(ordinal: ordinal, after: next)
-            guard let following else { return completion(.failed(.unavailable("row ids above \(ScanCursor.rowMax) can't be scanned"))) }
-            completion(.outcome(.page(next: isLast ? 0 : following.rawValue, keys: keys)))
+            guard let following = step.cursor(next: next) else {
+                return completion(.failed(.unavailable("row ids above \(ScanCursor.rowMax) can't be scanned")))
+            }
+            completion(.outcome(.page(next: following, keys: keys)))
         }
     }
 }

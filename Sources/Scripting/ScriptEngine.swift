@@ -109,9 +109,9 @@ package final class ScriptEngine: Sendable {
     /// Runs the commands of one event loop whose keys lie in several shards.
     package func spanningPort(on eventLoop: any EventLoop) -> any SpanningPort { SpanningThreads(self, on: eventLoop) }
 
-    /// Carries out the procedures of one shard: the first one, which may still have the keys of the others.
-    package func port(for shards: [ShardDescription], on eventLoop: any EventLoop) -> any ProcedurePort {
-        ShardScripts(engine: self, keys: shards.map(\.keys), thread: makeThread(), eventLoop: eventLoop)
+    /// Carries out the procedures of one shard.
+    package func port(for keys: [KeyRange], on eventLoop: any EventLoop) -> any ProcedurePort {
+        ShardScripts(engine: self, keys: keys, thread: makeThread(), eventLoop: eventLoop)
     }
 }
 
@@ -123,15 +123,18 @@ private final class SharedMachine: Sendable {
 
 private final class ShardScripts: ProcedurePort, QuickProcedurePort {
     private let engine: ScriptEngine
-    private let keys: [KeyRange]
+    private let keys: Mutex<[KeyRange]>
     private let thread: any ScriptThread
     private let eventLoop: any EventLoop
 
     init(engine: ScriptEngine, keys: [KeyRange], thread: any ScriptThread, eventLoop: any EventLoop) {
-        (self.engine, self.keys, self.thread, self.eventLoop) = (engine, keys, thread, eventLoop)
+        (self.engine, self.thread, self.eventLoop) = (engine, thread, eventLoop)
+        self.keys = Mutex(keys)
     }
 
     var quick: (any QuickProcedurePort)? { self }
+
+    func use(keys next: [KeyRange]) { keys.withLock { $0 = next } }
 
     func text(of source: Procedure.Source) -> Bytes? {
         guard let text = source.text else { return engine.cache.source(of: source.hash) ?? engine.unlisted.source(of: source.hash) }
@@ -139,11 +142,11 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
         return engine.unlisted.insert(text).hash == source.hash ? text : nil
     }
 
-    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? { engine.run(procedure, keys, rows) }
+    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? { engine.run(procedure, keys.withLock { $0 }, rows) }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
         let rows = WaitedRows(
             thread: thread, eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop), featureLevel: rows.featureLevel)
-        engine.run(procedure, at: time, keys, rows).assumeIsolated().whenSuccess(completion)
+        engine.run(procedure, at: time, keys.withLock { $0 }, rows).assumeIsolated().whenSuccess(completion)
     }
 }

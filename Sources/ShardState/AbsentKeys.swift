@@ -37,6 +37,8 @@ package struct AbsentKeys: Hashable, Sendable {
     mutating func receive(_ command: TransferCommand, _ outcome: Outcome) {
         if case (.prepare, .integer(0)) = (command, outcome) { self = AbsentKeys() }
         if case (.absentKeys(_, let keys), .done) = (command, outcome) { self = keys }
+        // After a split both shards have versions of keys that they do not serve, and a checksum does not say which those are.
+        if case (.merge(_, .open), .done) = (command, outcome) { self = AbsentKeys() }
     }
 
     private mutating func watch(_ keys: [Key], slot: UInt64) {

@@ -31,6 +31,13 @@ struct Interpreter: Hashable, Sendable {
         return transfers.servesAll || transfers.serves(.mutation(mutation))
     }
 
+    /// Call it at the slot of each command, even if the command has to wait.
+    mutating func noteArrival(of mutation: Mutation) {
+        guard transfers.all.count > 1, transfers.isMerging else { return }
+        let whole: Mutation = if case .twoPhase(.prepare(let request)) = mutation { .transaction(request.transaction) } else { mutation }
+        if whole.isFlush { transfers.callOffMergedCopies() }
+    }
+
     /// Carries out a whole command at once. With a `limit`, a transaction that exceeds it changes no row, and throws `TooMuchWork`.
     mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows, limit: WorkLimit? = nil) throws -> Outcome {
         followRules(of: command)
@@ -61,7 +68,7 @@ struct Interpreter: Hashable, Sendable {
             return outcome
         case .removeExpired(let keys):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
-        case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ (transfers.incoming?.slotsBefore ?? 0), in: rows)
+        case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ transfers.slotsBefore, in: rows)
         // `StateMachine` has carried out the first four, and the owner of the table compares the hashes.
         case .openSession, .keepSession, .step, .twoPhase, .compareTables, .compareRows: return .done
         }
@@ -164,7 +171,7 @@ struct Interpreter: Hashable, Sendable {
     /// What `WATCH` knows a key by.
     private func version(of key: Key, in rows: some ReadableRows) throws -> UInt64 {
         guard let state = try rows.state(of: key) else { return absentKeys.version(of: key) }
-        return transfers.modifiedSlot(state)
+        return transfers.modifiedSlot(of: key, state)
     }
 
     // MARK: Transactions

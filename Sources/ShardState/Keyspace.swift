@@ -7,7 +7,7 @@ struct Keyspace<Base: ReadableRows> {
     let transfers: KeyTransfers
     let isSecondLevel: Bool
 
-    func size(of database: Database) -> Int64 { transfers.isArriving ? 0 : Int64(clamping: rows.size(of: database)) }
+    func size(of database: Database) -> Int64 { transfers.size(of: database, rowCount: rows.size(of: database)) }
 
     /// Leaves out keys of other databases, and those that another shard serves by now.
     func randomKey(seed: UInt64, in database: Database) throws -> Bytes? {

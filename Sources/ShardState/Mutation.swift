@@ -107,8 +107,9 @@ package enum Mutation: Sendable {
         case .write(let write): !write.operation.onlyRemoves
         case .transaction(let transaction): !transaction.isReadOnly
         case .twoPhase(let step): step.needsRoom
-        case .procedure, .changeLibraries, .transfer(.put): true
-        case .transfer, .removeExpired, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: false
+        case .procedure, .changeLibraries: true
+        case .transfer(let command): command.needsRoom
+        case .removeExpired, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: false
         }
     }
 

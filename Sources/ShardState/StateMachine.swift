@@ -56,6 +56,7 @@ package struct StateMachine: Hashable, Sendable {
         switch sessions.admit(command, stamp: stamp) {
         case .settled(let outcome): return outcome
         case .fresh(let index):
+            interpreter.noteArrival(of: command.mutation)
             let outcome = try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
             sessions.keep(outcome, of: command, at: index)
             return outcome
@@ -64,10 +65,8 @@ package struct StateMachine: Hashable, Sendable {
 
     /// Nil if no deferred command is in the command's way.
     private mutating func holdBack(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
+        if case .transfer(let transfer) = command.mutation { return isInTheWay(of: transfer) ? .failed(.locked) : nil }
         guard !deferred.isIdle else { return nil }
-        if case .transfer(.handOver(let receiver, _)) = command.mutation, let keys = transfers[receiver]?.keys, deferred.use(keys) {
-            return .failed(.locked)
-        }
         let footprint = Footprint(.mutation(command.mutation))
         guard deferred.overlap(footprint), interpreter.serves(command.mutation) else { return nil }
         // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
@@ -76,6 +75,15 @@ package struct StateMachine: Hashable, Sendable {
         guard !deferred.isFull else { return .failed(.outOfOrder) }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
         return .failed(.deferred)
+    }
+
+    private func isInTheWay(of command: TransferCommand) -> Bool {
+        switch command {
+        case .handOver, .merge(_, .handOver): transfers[command.link].map { deferred.use($0.keys) } ?? false
+        // A flush that has begun would delete the copy, and a command that lists keys must not see their count change.
+        case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): deferred.useWholeDatabase
+        default: false
+        }
     }
 
     private mutating func begin<Base: Rows>(
@@ -110,6 +118,7 @@ package struct StateMachine: Hashable, Sendable {
         switch sessions.admit(command, stamp: stamp) {
         case .settled(let outcome): return outcome
         case .fresh(let index):
+            interpreter.noteArrival(of: command.mutation)
             let hadPart: Bool = participant.step.id.map { deferred.parts[$0] != nil } ?? false
             let outcome: Outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
             sessions.keep(outcome, of: command, at: index)

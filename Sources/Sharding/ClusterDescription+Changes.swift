@@ -10,11 +10,12 @@ extension ClusterDescription {
     package func withSettings(of running: ClusterDescription) -> ClusterDescription {
         var kept = running.settings
         kept.families = settings.families
-        return ClusterDescription(name: name, nodes: nodes, shards: shards, settings: kept).withAccess(of: running)
+        return ClusterDescription(name: name, nodes: nodes, shards: shards + removedShards, settings: kept).withAccess(of: running)
     }
 
     package func withAccess(of other: ClusterDescription) -> ClusterDescription {
-        ClusterDescription(name: name, nodes: nodes, shards: shards, settings: settings, encryption: other.encryption, users: other.users)
+        ClusterDescription(
+            name: name, nodes: nodes, shards: shards + removedShards, settings: settings, encryption: other.encryption, users: other.users)
     }
 
     /// Whether another cluster file lets the same users and nodes in.
@@ -36,10 +37,11 @@ extension ClusterDescription {
                     """
             }
         }
-        let (former, ranges) = (originalRanges.map { "\($0.name) \($0.text)" }, next.originalRanges.map { "\($0.name) \($0.text)" })
+        let (originals, nextOriginals) = (history.originalRanges, next.history.originalRanges)
+        let (former, ranges) = (originals.map { "\($0.name) \($0.text)" }, nextOriginals.map { "\($0.name) \($0.text)" })
         guard former != ranges else { return obstacle(toSplitsOf: next) }
         // Nodes compare the ranges as they are written, and the parts of a split range add up to its shortest form.
-        for (old, new) in zip(originalRanges, next.originalRanges) where old.name == new.name && old.text != new.text {
+        for (old, new) in zip(originals, nextOriginals) where old.name == new.name && old.text != new.text {
             guard let one = try? KeyRange(text: old.text), let other = try? KeyRange(text: new.text), one.lower == other.lower,
                 one.upper == other.upper
             else { break }
@@ -48,14 +50,18 @@ extension ClusterDescription {
         }
         let changed = ranges.first { !former.contains($0) } ?? former.first { !ranges.contains($0) } ?? ""
         return
-            "it gives keys to other shards than before (\(changed)): a new shard gets its keys from another one, which it names with from:"
+            "it gives keys to other shards than before (\(changed)): a new shard says with from: where its keys come from, and a merged one with into: where they go"
     }
 
     /// A router asks a shard's source for the keys first. A source that never had them would answer from nothing.
     private func obstacle(toSplitsOf next: ClusterDescription) -> String? {
+        guard [self, next].allSatisfy({ $0.removedShards.isEmpty && $0.ownerOrdinals.count == $0.shards.count }) else {
+            return MergeRules(self).obstacle(to: MergeRules(next))
+        }
         let nextShards = Dictionary(uniqueKeysWithValues: next.shards.map { ($0.id, $0) })
         for shard in shards where nextShards[shard.id]?.source != shard.source || nextShards[shard.id]?.keys.lower != shard.keys.lower {
-            return "it takes back the split that made \(shard.name): keep that shard, its first key and its from:; DECREE CONFIG shows them"
+            return
+                "it takes back the split that made \(shard.name): keep that shard, its first key and its from:, as DECREE CONFIG shows them; removed: true calls a split off, and into: merges"
         }
         // This cluster may be several splits behind. Each shard comes after its source.
         var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })

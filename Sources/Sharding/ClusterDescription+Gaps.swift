@@ -4,7 +4,7 @@ extension ClusterDescription {
         var gaps: [(lower: [UInt8], upper: [UInt8]?)] = []
         // Everything before this key has an owner, or is in `gaps`.
         var next: [UInt8]? = []
-        for shard in shards {
+        for shard in owners {
             if let next, next.lexicographicallyPrecedes(shard.keys.lower) { gaps.append((next, shard.keys.lower)) }
             next = shard.keys.upper
         }

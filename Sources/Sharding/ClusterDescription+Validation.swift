@@ -13,13 +13,17 @@ extension ClusterDescription {
         guard 1...Self.nodesMax ~= nodes.count else {
             throw ClusterProblem(field: "nodes", text: "a cluster has 1 to \(Self.nodesMax) nodes, this one has \(nodes.count)")
         }
-        guard 1...Self.shardsMax ~= shards.count else {
-            throw ClusterProblem(field: "shards", text: "a cluster has 1 to \(Self.shardsMax) shards, this one has \(shards.count)")
+        guard !shards.isEmpty, shards.count + removedShards.count <= Self.shardsMax else {
+            throw ClusterProblem(
+                field: "shards",
+                text: "a cluster has 1 to \(Self.shardsMax) shards, this one has \(shards.isEmpty ? 0 : shards.count + removedShards.count)"
+            )
         }
         try validateNodes()
         try validateAddresses()
         try validateShards()
         try validateRanges()
+        try MergeRules(self).validate()
         try validateFamilies()
     }
 
@@ -50,7 +54,7 @@ extension ClusterDescription {
 
     private func validateShards() throws(ClusterProblem) {
         var names = [Self.mapID: Self.mapName]
-        for shard in shards {
+        for shard in shards + removedShards {
             let field = "shards.\(shard.name)"
             try Self.validate(name: shard.name, field: field)
             if let other = names.updateValue(shard.name, forKey: shard.id) {
@@ -61,7 +65,7 @@ extension ClusterDescription {
             }
             try validateReplicas(of: shard, field)
             try validateWitnesses(of: shard, field)
-            try validateSource(of: shard, field)
+            if !shard.isCalledOff { try validateSource(of: shard, field) }
         }
     }
 
@@ -91,15 +95,15 @@ extension ClusterDescription {
     /// A scan goes through the shards in the order of their keys. It still finds keys that move to a later shard meanwhile.
     private func validateSource(of shard: ShardDescription, _ field: String) throws(ClusterProblem) {
         guard let id = shard.source else { return }
-        guard let source = shards.first(where: { $0.id == id }), source.keys.lower.lexicographicallyPrecedes(shard.keys.lower) else {
+        guard let source = history[id], history.precedes(source, shard) else {
             throw ClusterProblem(
                 field: field + ".from", text: "name the shard that has had these keys: one whose keys come before '\(shard.keys.text)'")
         }
     }
 
-    /// `shards` is ascending by lower bound, so it is enough to compare neighbours.
+    /// `owners` is ascending by lower bound, so it is enough to compare neighbours.
     private func validateRanges() throws(ClusterProblem) {
-        for (former, latter) in zip(shards, shards.dropFirst()) where former.keys.overlaps(latter.keys) {
+        for (former, latter) in zip(owners, owners.dropFirst()) where former.keys.overlaps(latter.keys) {
             throw ClusterProblem(
                 field: "shards.\(latter.name).keys",
                 text: "'\(latter.keys.text)' overlaps '\(former.keys.text)' of \(former.name); a key may belong to one shard only")

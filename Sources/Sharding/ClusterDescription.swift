@@ -5,8 +5,13 @@ package struct ClusterDescription: Hashable, Sendable {
     package let name: String
     /// In the file's order. A node's id is its position, from 1. The positions of removed nodes stay free.
     package let nodes: [NodeDescription]
-    /// Ascending by range, whatever their order in the file.
+    /// Ascending by range, whatever their order in the file. A merged shard comes before the one that gets its keys.
     package let shards: [ShardDescription]
+    /// Those that have no group any more.
+    package let removedShards: [ShardDescription]
+    package let history: ShardHistory
+    /// The indices in `shards` of those that are not merged.
+    let ownerOrdinals: [Int]
     package let settings: ClusterSettings
     /// Nil if nothing is encrypted.
     package let encryption: EncryptionSettings?
@@ -22,9 +27,16 @@ package struct ClusterDescription: Hashable, Sendable {
         self.users = users
         self.name = name
         self.nodes = nodes
-        self.shards = shards.sorted { $0.keys.lower.lexicographicallyPrecedes($1.keys.lower) }
+        let ordered: [ShardDescription] = ShardHistory.ordered(shards)
+        let existing: [ShardDescription] = ordered.filter { !$0.isRemoved }
+        (self.shards, removedShards) = (existing, ordered.filter(\.isRemoved))
+        history = ShardHistory(ordered)
+        ownerOrdinals = existing.indices.filter { existing[$0].target == nil }
         self.settings = settings
     }
+
+    /// The shards that have keys once `decree apply` is through. Ascending.
+    package var owners: [ShardDescription] { ownerOrdinals.map { shards[$0] } }
 
     /// The length of an array that is indexed by node id.
     package var nodeIndexCount: Int { Int(nodes.map(\.id.rawValue).max() ?? 0) + 1 }
@@ -74,17 +86,30 @@ package struct ShardDescription: Hashable, Sendable {
     package let witnesses: [NodeID]
     /// The shard that has these keys until `decree apply` has moved them. Nil if the keys have always belonged here.
     package let source: ShardID?
+    /// The shard into which this one is merged. `keys` are then those that it gives away.
+    package let target: ShardID?
+    /// Its merge is over, or its split has been called off.
+    package let isRemoved: Bool
 
     package init(
         id: ShardID, name: String, keys: KeyRange, preferredLeader: NodeID?, nodes: [NodeID]? = nil, source: ShardID? = nil,
-        witnesses: [NodeID] = []
+        witnesses: [NodeID] = [], target: ShardID? = nil, isRemoved: Bool = false
     ) {
-        self.source = source
+        (self.source, self.target, self.isRemoved) = (source, target, isRemoved)
         self.witnesses = witnesses
         self.id = id
         self.name = name
         self.keys = keys
         self.preferredLeader = preferredLeader
         self.nodes = nodes
+    }
+
+    /// It was to be split off its source, and has never had keys.
+    package var isCalledOff: Bool { isRemoved && target == nil }
+
+    func with(keys: KeyRange) -> ShardDescription {
+        ShardDescription(
+            id: id, name: name, keys: keys, preferredLeader: preferredLeader, nodes: nodes, source: source, witnesses: witnesses,
+            target: target, isRemoved: isRemoved)
     }
 }

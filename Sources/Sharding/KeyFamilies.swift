@@ -29,7 +29,7 @@ package struct KeyFamilies: Hashable, Sendable {
 
 extension ClusterDescription {
     func validateFamilies() throws(ClusterProblem) {
-        for shard in shards where shard.source != nil {
+        for shard in owners where shard.source != nil && !history.isTarget(shard) {
             let start = settings.families.start(of: shard.keys.lower)
             guard start != shard.keys.lower else { continue }
             throw ClusterProblem(

@@ -37,7 +37,7 @@ package final class FrameCodec {
         self.node = node
         self.newestVersion = newestVersion
         self.supportedLevel = supportedLevel
-        let lines = [cluster.name] + cluster.originalRanges.map { "\($0.name): \($0.text)" }
+        let lines = [cluster.name] + cluster.history.originalRanges.map { "\($0.name): \($0.text)" }
         shards = Checksum.of(Array(lines.joined(separator: "\n").utf8))
         addNodes(of: cluster)
     }

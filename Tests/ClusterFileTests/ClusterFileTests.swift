@@ -62,7 +62,7 @@ import Testing
         }
         let cluster = try parse("shard1")
         #expect(cluster.shards[1].source == cluster.shards[0].id)
-        #expect(cluster.receivers(of: cluster.shards[0]).map(\.name) == ["late"])
+        #expect(cluster.history.receivers(of: cluster.shards[0]).map(\.name) == ["late"])
         let problem = "name the shard that has had these keys: one whose keys come before "
         for (source, keys) in [("nobody", "am..b"), ("late", "am..b"), ("shard2", "am..b"), ("shard1", "A*")] {
             let error = #expect(throws: ConfigurationProblem.self) { _ = try parse(source, keys: keys) }

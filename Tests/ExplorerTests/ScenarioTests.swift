@@ -49,6 +49,7 @@ struct ScenarioTests {
 
     @Test func keysMoveSafelyInEveryOrder() throws {
         try expectComplete(.split(attempts: 2, writes: 2))
+        try expectComplete(.merge(attempts: 2, writes: 1))
     }
 
     @Test func transactionsCommitWholeInEveryOrder() throws { try expectComplete(.commit(recoveries: 1)) }

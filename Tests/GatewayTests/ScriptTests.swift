@@ -90,7 +90,7 @@ struct ScriptShard {
                 Array("a".utf8): FoundRow(content: .string(Array("5".utf8)), expiresAt: nil),
                 Array("text".utf8): FoundRow(content: .string(Array("words".utf8)), expiresAt: 3_000),
             ])
-            engine.port(for: [shard], on: eventLoop).run(procedure, at: 1_000, rows: rows) { promise.succeed($0) }
+            engine.port(for: [shard.keys], on: eventLoop).run(procedure, at: 1_000, rows: rows) { promise.succeed($0) }
         }
         return try #require(try promise.futureResult.wait())
     }
@@ -243,7 +243,7 @@ struct ScriptShard {
     ])
     func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
-        let port = try #require(shard.engine.port(for: [shard.shard], on: shard.eventLoop).quick)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         let procedure = Procedure(requests: [["EVAL", script, "0"].map { Array($0.utf8) }], keys: [])
         let result = port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000))
         #expect((result?.isStopped == false) == isDone)
@@ -251,7 +251,7 @@ struct ScriptShard {
 
     @Test func timeCountsAgainstTheBudget() throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
-        let port = try #require(shard.engine.port(for: [shard.shard], on: shard.eventLoop).quick)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         let procedure = Procedure(requests: [["EVAL", "return 1", "0"].map { Array($0.utf8) }], keys: [])
         #expect(port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000)) == nil)
         #expect(port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 1_000_000)) != nil)
@@ -259,7 +259,7 @@ struct ScriptShard {
 
     @Test func aSourceThatComesWithACallIsKeptButNotLoaded() throws {
         let shard = try ScriptShard()
-        let port = shard.engine.port(for: [shard.shard], on: shard.eventLoop)
+        let port = shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop)
         let text = Array("return 1".utf8)
         let hash = SHA1.hexadecimal(text)
         #expect(port.text(of: Procedure.Source(hash: hash, text: text)) == text)

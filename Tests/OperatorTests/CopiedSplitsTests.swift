@@ -13,8 +13,20 @@ import Testing
         ] as [(KeyTransfer.Stage?, KeyTransfer.Stage?, Bool)])
     func exactlyOneFileServesTheKeys(source: KeyTransfer.Stage?, receiver: KeyTransfer.Stage?, fits: Bool) {
         let (high, keys) = (ShardID(name: "high"), KeyBounds(lower: [109], upper: nil))
-        let outgoing = source.map { [KeyTransfer(receiver: high.rawValue, keys: keys, attempt: 7, stage: $0)] } ?? []
-        let incoming = receiver.map { [KeyTransfer(receiver: nil, keys: keys, attempt: 7, stage: $0)] } ?? []
+        let outgoing = source.map { [KeyTransfer(.split(to: high.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
+        let incoming = receiver.map { [KeyTransfer(.first, keys: keys, attempt: 7, stage: $0)] } ?? []
         #expect(CopiedSplits([ShardID(name: "low"): KeyTransfers(outgoing), high: KeyTransfers(incoming)]).fitTogether == fits)
+    }
+
+    @Test(
+        arguments: [
+            (nil, nil, true), (.copying, .copying, true), (.finished, .handedOver, true), (.copying, .calledOff, true),
+            (nil, .copying, false), (.copying, .handedOver, false), (.handingOver, .copying, false), (.finished, nil, false),
+        ] as [(KeyTransfer.Stage?, KeyTransfer.Stage?, Bool)])
+    func exactlyOneFileServesMergedKeys(source: KeyTransfer.Stage?, receiver: KeyTransfer.Stage?, fits: Bool) {
+        let (low, high, keys) = (ShardID(name: "low"), ShardID(name: "high"), KeyBounds(lower: [], upper: [109]))
+        let outgoing = source.map { [KeyTransfer(.mergeInto(high.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
+        let incoming = receiver.map { [KeyTransfer(.mergeFrom(low.rawValue), keys: keys, attempt: 7, stage: $0)] } ?? []
+        #expect(CopiedSplits([low: KeyTransfers(outgoing), high: KeyTransfers(incoming)]).fitTogether == fits)
     }
 }

@@ -130,6 +130,38 @@ import Testing
         }
     }
 
+    /// `low` is merged into `middle`, and has lost its group if `isRemoved`.
+    private func takeUpMerge(isRemoved: Bool) throws {
+        let split = try Self.cluster([("low", "..m", nil), ("middle", "..t", "low"), ("high", "t..", "middle")])
+        let shards = split.shards.map { shard in
+            shard.name != "low"
+                ? shard
+                : ShardDescription(
+                    id: shard.id, name: "low", keys: shard.keys, preferredLeader: nil, target: middle.id, isRemoved: isRemoved)
+        }
+        let merged = ClusterDescription(name: "demo", nodes: split.nodes, shards: shards, settings: split.settings)
+        router.use(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
+    }
+
+    @Test func aScanSkipsNoShardWhenAnEarlierOneIsRemoved() throws {
+        try takeUpMap()
+        for key in ["n", "x"] { append("1", to: key) }
+        try run()
+        try handOver(from: "m", low, middle)()
+        try handOver(from: "t", middle, high)()
+        try takeUpMerge(isRemoved: false)
+        var (cursor, found) = (UInt64(0), [Bytes]())
+        repeat {
+            guard case .outcome(.page(let next, let keys))? = try reply(to: .scan(cursor: cursor, count: 10, pattern: nil, isLocal: false))
+            else {
+                break
+            }
+            if cursor == 0 { try takeUpMerge(isRemoved: true) }
+            (cursor, found) = (next, found + keys)
+        } while cursor != 0
+        #expect(found == [bytes("n"), bytes("x")])
+    }
+
     @Test func keysAreServedWhereTheyAreThroughTwoSplits() throws {
         try takeUpMap()
         append("1", to: "x")

@@ -387,7 +387,7 @@ private final class Move: TimingPort {
 
     init(elementsAtOnce: Int = 10) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
-        let access = KeySender.Access(
+        let access = TransferAccess(
             write: { [unowned self] mutation, completion in
                 if case .transfer(.handOver) = mutation, isLockedUnlessHeld, !sender.holdsWrites {
                     return pending.append { completion(.outcome(.failed(.locked))) }

@@ -82,7 +82,7 @@ import Testing
     }
 
     @Test func aScriptCantCountOnKeysThatHaveMoved() throws {
-        let moved = KeyTransfer(receiver: 1, keys: KeyBounds(lower: bytes("m"), upper: nil), attempt: 1, stage: .handedOver)
+        let moved = KeyTransfer(.split(to: 1), keys: KeyBounds(lower: bytes("m"), upper: nil), attempt: 1, stage: .handedOver)
         var shard = try Shard(machine: StateMachine(transfers: KeyTransfers([moved])))
         let absent = ExpectedRow(key: bytes("x"), content: nil, expiresAt: nil)
         #expect(try shard.run(effects(Premises(time: 0), [absent], [])) == .failed(.keysElsewhere))

@@ -65,7 +65,7 @@ import Testing
                 source: source.map { ShardID(name: $0) })
         }
         let cluster = ClusterDescription(name: "demo", nodes: try cluster([]).nodes, shards: shards, settings: ClusterSettings())
-        return cluster.originalRanges.map { "\($0.name) \($0.text)" }
+        return cluster.history.originalRanges.map { "\($0.name) \($0.text)" }
     }
 
     /// Nodes with the cluster file from before a split, and from after it, have to understand each other.

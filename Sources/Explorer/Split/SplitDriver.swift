@@ -5,21 +5,22 @@ import ShardState
 /// deposed leader too, and for a command that arrives late.
 struct SplitDriver: Hashable {
     enum Step: Hashable {
-        case begin, takeBack, scan, read, handOver, open, remove, ended
+        case begin, takeBack, clear, scan, read, handOver, open, remove, ended
         case prepare(isHandingOver: Bool)
         case put(key: String, value: [UInt8]?)
     }
 
     let attempt: UInt64
+    private let isMerge: Bool
     private(set) var next = Step.begin
     /// Keys whose rows have to be copied. Nil before the scan.
     private var queue: Set<String>?
     private var isHandedOver = false
 
     private static let receiver: UInt32 = 2
-    private static let bounds = KeyBounds(lower: Array("m".utf8), upper: nil)
+    static let bounds = KeyBounds(lower: Array("m".utf8), upper: nil)
 
-    init(attempt: UInt64) { self.attempt = attempt }
+    init(attempt: UInt64, isMerge: Bool) { (self.attempt, self.isMerge) = (attempt, isMerge) }
 
     mutating func changed(_ key: String) { queue?.insert(key) }
 
@@ -32,15 +33,16 @@ struct SplitDriver: Hashable {
     private mutating func perform(_ former: inout SplitShard, _ new: inout SplitShard) throws -> Step {
         switch next {
         case .begin:
-            guard case .integers(let numbers) = try former.apply(.transfer(.begin(receiver: Self.receiver, Self.bounds)), slot: attempt),
+            guard case .integers(let numbers) = try former.apply(mutation(.begin(receiver: Self.receiver, Self.bounds)), slot: attempt),
                 let stage = numbers[1].flatMap({ KeyTransfer.Stage(rawValue: UInt8($0)) }), stage != .finished
             else { return .ended }
             return stage == .handedOver ? .remove : .prepare(isHandingOver: stage == .handingOver)
         case .prepare(let isHandingOver):
-            let outcome = try new.apply(.transfer(.prepare(attempt: attempt, Self.bounds)))
-            if outcome == .integer(0) { return isHandingOver ? .takeBack : .scan }
+            let outcome = try new.apply(mutation(.prepare(attempt: attempt, Self.bounds)))
+            if outcome == .integer(0) { return isHandingOver ? .takeBack : firstCopy }
             return outcome == .integer(1) && isHandingOver ? .remove : .ended
-        case .takeBack: return try write(.takeBack(receiver: Self.receiver, attempt: attempt), to: &former, then: .scan)
+        case .takeBack: return try write(.takeBack(receiver: Self.receiver, attempt: attempt), to: &former, then: firstCopy)
+        case .clear: return try write(.clear(attempt: attempt, after: 0), to: &new, then: .scan)
         case .scan:
             queue = Set(SplitState.movingKeys.filter { former.value(of: $0) != nil })
             return copying
@@ -61,9 +63,12 @@ struct SplitDriver: Hashable {
         }
     }
 
+    private func mutation(_ command: TransferCommand) -> Mutation { .transfer(isMerge ? .merge(of: 1, command) : command) }
+
+    private var firstCopy: Step { isMerge ? .clear : .scan }
     private var copying: Step { queue != [] ? .read : isHandedOver ? .open : .handOver }
 
     private func write(_ command: TransferCommand, to shard: inout SplitShard, then step: Step) throws -> Step {
-        if case .failed = try shard.apply(.transfer(command)) { .ended } else { step }
+        if case .failed = try shard.apply(mutation(command)) { .ended } else { step }
     }
 }

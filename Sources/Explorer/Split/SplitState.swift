@@ -7,10 +7,13 @@ struct SplitState: LogState {
         case driver(Int, SplitDriver.Step)
         /// Without a value, the write deletes the key.
         case write(key: String, value: [UInt8]?, isToNew: Bool)
+        /// Of the shard that gets the keys of a merge.
+        case flush
 
         var description: String {
             switch self {
             case .driver(let index, let step): "attempt \(index + 1): \(step)"
+            case .flush: "a client flushes the new shard"
             case .write(let key, let value, let isToNew):
                 "a client \(value.map { "sets \(key) to \($0)" } ?? "deletes \(key)") at the \(isToNew ? "new" : "former") shard"
             }
@@ -27,11 +30,20 @@ struct SplitState: LogState {
     private var writesLeft: Int
     /// A node asks the new shard only once the former one has refused a key. From then on, commands may reach either.
     private var isNewAsked = false
+    private let isMerge: Bool
+    private var isFlushed: Bool = false
+    /// The flush has come while the last attempt was under way.
+    private var isSpoilt: Bool = false
 
-    init(attempts: Int, writes: Int) throws {
-        drivers = (1...attempts).map { SplitDriver(attempt: UInt64($0)) }
-        writesLeft = writes
-        for key in [Self.stayingKey, Self.movingKeys[0]] { _ = try write(key, [0], isToNew: false) }
+    init(attempts: Int, writes: Int, isMerge: Bool = false) throws {
+        drivers = (1...attempts).map { SplitDriver(attempt: UInt64($0), isMerge: isMerge) }
+        (writesLeft, self.isMerge, isNewAsked) = (writes, isMerge, isMerge)
+        if isMerge {
+            try former.apply(.transfer(.claim(SplitDriver.bounds, isAwaited: false)))
+            try new.apply(.transfer(.claim(KeyBounds(lower: [], upper: SplitDriver.bounds.lower), isAwaited: false)))
+        }
+        _ = try write(Self.stayingKey, [0], isToNew: isMerge)
+        _ = try write(Self.movingKeys[0], [0], isToNew: false)
     }
 
     var events: [Event] {
@@ -41,6 +53,7 @@ struct SplitState: LogState {
             // Attempts are numbered in the order in which they begin.
             if driver.next == .begin { break }
         }
+        if isMerge, !isFlushed { events.append(.flush) }
         guard writesLeft > 0 else { return events }
         for key in Self.movingKeys {
             for isToNew in isNewAsked ? [false, true] : [false] {
@@ -57,6 +70,10 @@ struct SplitState: LogState {
             try drivers[index].step(&former, &new)
             isNewAsked = try isNewAsked || former.read(Self.movingKeys[0]) == nil
         case .write(let key, let value, let isToNew): if try write(key, value, isToNew: isToNew) { writesLeft -= 1 }
+        case .flush:
+            for key in acknowledged.keys where try new.read(key) != nil { acknowledged[key] = nil }
+            try new.apply(.write(Flush(database: nil)))
+            (isFlushed, isSpoilt) = (true, drivers.last?.next != .begin)
         }
     }
 
@@ -71,7 +88,7 @@ struct SplitState: LogState {
     }
 
     func check() throws {
-        let isOver = drivers.last?.next == .ended
+        let isOver = drivers.last?.next == .ended && !isSpoilt
         for key in Self.movingKeys + [Self.stayingKey] {
             let (here, there) = (try former.read(key), isNewAsked ? try new.read(key) : nil)
             guard here == nil || there == nil else { throw Violation(property: "two shards serve \(key)") }
@@ -79,7 +96,7 @@ struct SplitState: LogState {
                 throw Violation(property: "an acknowledged write of \(key) is lost: a client reads \(found)")
             }
             if key == Self.stayingKey {
-                guard here != nil else { throw Violation(property: "the former shard refuses a key that stays") }
+                guard (isMerge ? there : here) != nil else { throw Violation(property: "a shard refuses a key that stays") }
             } else if isOver, there == nil || former.value(of: key) != nil {
                 throw Violation(property: "the last attempt has ended, and \(key) has not moved")
             }

@@ -72,6 +72,14 @@ enum DecreeCommands {
             return .administration(.readSnapshot(shard: arguments.text(3), slot: UInt64(slot), offset: UInt64(offset)))
         },
         CommandSpecification(
+            "decree|calloff", arity: 3, .administrative, .server, since: "7.2.0",
+            "Ends the split that was to make a shard, unless its keys have moved; asked of its source's leader."
+        ) { arguments, _, _ in .administration(.callOff(shard: arguments.text(2))) },
+        CommandSpecification(
+            "decree|merge", arity: 3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
+            "Moves a shard's keys into the one that the cluster file names; asked of its leader, again until OK."
+        ) { arguments, _, _ in .administration(.merge(shard: arguments.text(2))) },
+        CommandSpecification(
             "decree|split", arity: 3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Moves a shard's keys there from the one that the cluster file names; asked of that one's leader, again until OK."
         ) { arguments, _, _ in .administration(.takeKeys(shard: arguments.text(2))) },

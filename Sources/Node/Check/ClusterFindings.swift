@@ -12,7 +12,9 @@ enum ClusterFindings {
             let leader = shard.preferredLeader.flatMap(cluster.node)?.name
             let names = shard.nodes.map { ", on " + $0.compactMap { cluster.node($0)?.name }.joined(separator: ", ") } ?? ""
             let source = cluster.shards.first { $0.id == shard.source }.map { ", which come from \($0.name)" } ?? ""
-            return CheckFinding.sound("\(shard.name): keys \(shard.keys.text)" + source + names + (leader.map { ", led by \($0)" } ?? ""))
+            let target: String = cluster.history.target(of: shard).map { ", merged into \($0.name)" } ?? ""
+            return CheckFinding.sound(
+                "\(shard.name): keys \(shard.keys.text)" + source + target + names + (leader.map { ", led by \($0)" } ?? ""))
         }
         return [size(of: cluster)] + nodes + shards + neededDatacenters(of: cluster) + [missingKeys(of: cluster)].compactMap { $0 }
     }

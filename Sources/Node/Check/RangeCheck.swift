@@ -10,10 +10,12 @@ package struct RangeCheck {
     private let cluster: ClusterDescription
     /// The shards that belong on this node. The value is nil for a shard without files.
     private let shards: [ShardID: StoredKeys?]
+    private let stretches: [ShardHistory.Stretch]
 
     package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeys?]) {
         self.cluster = cluster
         self.shards = shards
+        stretches = cluster.history.stretches
     }
 
     /// Throws if the file does not fit. Returns warnings for keys that an earlier release has hidden already, where no other file would show all keys.
@@ -31,17 +33,18 @@ package struct RangeCheck {
     /// For a new cluster. A node of a running one may have an older map, and learns of the other shards later.
     package func requireAllReceivers() throws(StorageError) {
         for shard in cluster.shards {
-            let moved = (shards[shard.id] ?? nil)?.transfers.all.first {
-                $0.receiver != nil && $0.stage > .copying && shard.keys.contains($0.keys.lower)
-            }
-            guard let keys = moved?.keys else { continue }
+            guard let keys = (shards[shard.id] ?? nil)?.transfers.handedOverPart(of: shard) else { continue }
             let text = KeyRange.text(from: keys.lower, to: keys.upper)
             throw StorageError(.foreign, "\(shard.name) has given the keys '\(text)' to another shard: restore the backup of all shards")
         }
     }
 
     private func contradiction(of shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
-        for transfer in transfers.all where transfer.stage > .copying {
+        if let text = contradiction(ofMerge: shard, transfers) { return text }
+        for transfer in transfers.all where transfer.hasLeft && transfer.link != transfers.merge?.link {
+            if let receiver = cluster.removedShards.first(where: { $0.isCalledOff && $0.id.rawValue == transfer.receiver }) {
+                return "\(receiver.name) has got keys from \(shard.name), so its split can't be called off: write both lines as they were"
+            }
             guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
             if !hasOwned(transfer.keys, shard, transfers) {
                 let isOpenForIt = (shards[receiver.id] ?? nil)?.transfers.incoming?.attempt == transfer.attempt
@@ -53,25 +56,33 @@ package struct RangeCheck {
                 return
                     "\(receiver.name) has got its keys from \(shard.name), and the cluster file names another shard: write from: \(shard.name)"
             }
-            if receiver.keys.lower != transfer.keys.lower { return otherRange(of: receiver, than: transfer.keys) }
+            if cluster.history.firstKey(of: receiver) != transfer.keys.lower { return otherRange(of: receiver, than: transfer.keys) }
         }
         guard let own = transfers.incoming else { return nil }
+        let firstKey: [UInt8] = cluster.history.firstKey(of: shard)
         switch (own.isFirstRange, own.stage >= .handedOver) {
         case (true, true) where shard.source != nil:
             return
                 "\(shard.name) has had its keys from its beginning, and can't get them from another shard: remove its from: in the cluster file"
         case (false, false) where shard.source == nil:
             return "\(shard.name) is getting its keys from another shard, and the cluster file does not say so: put its from: back"
-        case (false, true) where own.keys.lower != shard.keys.lower || !own.keys.contains(KeyBounds(shard.keys)):
+        case (false, true) where own.keys.lower != firstKey || !own.keys.contains(KeyBounds(lower: firstKey, upper: shard.keys.upper)):
             return otherRange(of: shard, than: own.keys)
         default: return nil
         }
     }
 
+    /// A file that says nothing of a merge may be older than it.
+    private func contradiction(ofMerge shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
+        guard let merge = transfers.merge, merge.hasLeft, let target = shard.target else { return nil }
+        guard merge.link != .mergeInto(target.rawValue) || merge.keys != KeyBounds(shard.keys) else { return nil }
+        return "\(shard.name) has been merged with other keys or into another shard than the cluster file says: write its former line again"
+    }
+
     private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
         guard let own = transfers.incoming else { return shard.source == nil }
         // A first range may have been narrowed since.
-        return own.stage >= .handedOver && (own.isFirstRange || own.keys.contains(keys))
+        return own.stage >= .handedOver && (own.isFirstRange || transfers.hasReceived(keys))
     }
 
     private func otherRange(of shard: ShardDescription, than keys: KeyBounds) -> String {
@@ -82,7 +93,9 @@ package struct RangeCheck {
 
     private func keyOutOfRange(of shard: ShardDescription, _ stored: StoredKeys) throws(StorageError) -> String? {
         var hidden = stored.transfers.servedRanges
-        for member in cluster.family(of: shard) { hidden = hidden.flatMap { $0.subtracting(KeyBounds(member.keys)) } }
+        for stretch in stretches where stretch.holders.contains(shard.id) {
+            hidden = hidden.flatMap { $0.subtracting(KeyBounds(stretch.keys)) }
+        }
         var found = try stored.key(in: hidden)
         if found == nil { found = try stored.loggedKey(in: hidden) }
         guard let key = found else { return nil }

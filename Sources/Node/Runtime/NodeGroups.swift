@@ -19,7 +19,7 @@ struct NodeGroups: Sendable {
         loopCount = placement.count
     }
 
-    /// `next` includes all existing shards.
+    /// A shard that `next` has removed keeps its ordinal.
     mutating func use(_ next: ClusterDescription) {
         cluster = next
         for group in next.shards + [next.map] {

@@ -184,14 +184,25 @@ final class NodeStorage: Sendable {
         changes.async { [self] in
             guard let replica = replicas.withLock({ $0.removeValue(forKey: ordinal) }) else { return completion(.success(())) }
             replica.close()
-            let path = "\(directory)/\(replica.shard.folder)"
-            // A crash may interrupt the deletion. The rename keeps a later start from opening the remains as a replica.
-            guard rename(path, "\(directory)/\(replica.shard.name)\(Self.removedSuffix)") == 0 else {
-                return completion(.failure(StorageError(.inputOutput, "can't rename \(path): \(String(cString: strerror(errno)))")))
-            }
-            Self.finishRemovals(in: directory)
-            completion(.success(()))
+            completion(deleteFolder(of: replica.shard))
         }
+    }
+
+    /// For a shard that this process has never opened. Calls `completion` on another thread.
+    func removeFolder(of shard: ShardDescription, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
+        changes.async { [self] in
+            completion(ReplicaPaths.isReplica("\(directory)/\(shard.folder)") ? deleteFolder(of: shard) : .success(()))
+        }
+    }
+
+    private func deleteFolder(of shard: ShardDescription) -> Result<Void, StorageError> {
+        let path = "\(directory)/\(shard.folder)"
+        // A crash may interrupt the deletion. The rename keeps a later start from opening the remains as a replica.
+        guard rename(path, "\(directory)/\(shard.name)\(Self.removedSuffix)") == 0 else {
+            return .failure(StorageError(.inputOutput, "can't rename \(path): \(String(cString: strerror(errno)))"))
+        }
+        Self.finishRemovals(in: directory)
+        return .success(())
     }
 
     private static func finishRemovals(in directory: String) {
@@ -201,6 +212,9 @@ final class NodeStorage: Sendable {
 
     /// Logs the state of each replica, and warns if it does not vote.
     func describe(_ cluster: ClusterDescription, to log: Logger) {
+        for shard in cluster.removedShards where ReplicaPaths.isReplica("\(directory)/\(shard.folder)") {
+            NodeLog.of(shard.name, log).notice("the shard has been removed: the next decree apply deletes its files here")
+        }
         for (ordinal, shard) in cluster.shards.enumerated() {
             guard let replica = replica(ofShard: ordinal) else { continue }
             let log = NodeLog.of(shard.name, log)
@@ -232,7 +246,7 @@ final class NodeStorage: Sendable {
     static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
         guard !RestoreMark.stands(in: directory) else { throw StorageError(.foreign, RestoreMark.problem(directory)) }
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        let known = Set(cluster.shards.map(\.name))
+        let known = Set((cluster.shards + cluster.removedShards).map(\.name))
         let isReplica = { (name: String) in FileManager.default.fileExists(atPath: "\(directory)/\(name)/ledger.sqlite") }
         guard let other = names.sorted().first(where: { !known.contains($0) && isReplica($0) }) else { return }
         throw StorageError(.foreign, "\(directory) holds a replica of shard '\(other)', which the cluster file does not have")

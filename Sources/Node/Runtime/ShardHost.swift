@@ -47,7 +47,7 @@ final class ShardHost {
         elections = ElectionLimiter(candidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
         eventLoop = shards.loop.eventLoop
         alarm = LoopAlarm(eventLoop: eventLoop)
-        identifyingShard = parts.groups.cluster.identifyingShard
+        identifyingShard = parts.groups.cluster.history.identifyingShard
         let now = BootClock.now
         elections.started(within: now - storage.lockedAt, at: now)
         shards.host = self
@@ -106,17 +106,19 @@ final class ShardHost {
         limits.logTailSlots = cluster.settings.logSlots
         return ShardServer.Settings(
             shard: shard, node: node.id, nodes: cluster.nodes.map(\.id), cluster: own, limits: limits,
-            receivers: cluster.receivers(of: shard), firstRange: shard.isMap ? nil : cluster.firstRange(of: shard))
+            receivers: cluster.history.receivers(of: shard), target: cluster.history.target(of: shard),
+            firstRange: shard.isMap ? nil : cluster.history.firstRange(of: shard))
     }
 
     private func makeServer(_ ordinal: Int, _ replica: OpenReplica) -> ShardServer {
         let shard = shards.groups.all[ordinal]
         let timing = LoopTiming(eventLoop: eventLoop, alarm: alarm)
         timings[ordinal] = timing
+        let settings: ShardServer.Settings = settings(shard)
         let server = ShardServer(
-            settings: settings(shard), recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
+            settings: settings, recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
             aloneSince: storage.lockedAt, ledger: replica.ledger, table: replica.table, snapshots: replica.snapshots,
-            procedures: scripts.port(for: [shard] + cluster.receivers(of: shard), on: eventLoop), network: network, timing: timing,
+            procedures: scripts.port(for: settings.possibleKeys, on: eventLoop), network: network, timing: timing,
             client: ShardClients.init, elections: elections, leases: leases, ordinal: ordinal)
         let log = NodeLog.of(shard.name, log)
         let isIdentifying = shard.id == identifyingShard
@@ -163,6 +165,17 @@ extension ShardHost: NodeHost {
         if let id = shards.router?.group(ordinal).id { removeReplica(shards.groups.ordinal(id), completion: completion) }
     }
 
+    func removeReplica(ofRemoved shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void) {
+        if let ordinal = shards.groups.ordinals[shard.id] { return removeReplica(ordinal, completion: completion) }
+        // This process has started without the shard.
+        let answer = NIOLoopBound(completion, eventLoop: eventLoop)
+        storage.removeFolder(of: shard) { [eventLoop] result in
+            eventLoop.execute {
+                if case .failure(let error) = result { answer.value(.refused("ERR \(error)")) } else { answer.value(.done) }
+            }
+        }
+    }
+
     /// Without `isWitness`, the cluster file decides.
     func addReplica(_ ordinal: Int, isWitness: Bool? = nil, completion: @escaping (AdministrationReply) -> Void) {
         guard shards.owns(ordinal) else {
@@ -192,7 +205,7 @@ extension ShardHost: NodeHost {
             return shards.ask(shards.owners[ordinal], { $0.host?.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
         guard let server = shards.server(ordinal) else { return completion(.done) }
-        guard server.report.isDispensable else {
+        guard server.report.isDispensable || cluster.removedShards.contains(where: { $0.id == server.settings.shard.id }) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
         guard begin(ordinal, completion) else { return }

@@ -61,8 +61,9 @@ extension ClusterStatus {
     /// What is left to do for the only shard of a `row`.
     private var steps: [String] {
         guard let name = shardNames.first, let leader = leader(of: name), let view = replica(of: name, on: leader) else { return [] }
-        var steps = (view.keyMoves ?? []).filter { $0.stage != StatusDocument.KeyMove.finished }.map {
-            "\($0.shard) gets its keys from \(name), \($0.copiedCount) copied"
+        var steps = (view.keyMoves ?? []).filter { !$0.isOver }.map {
+            ($0.isMerge == true ? "\(name) is merged into \($0.shard)" : "\($0.shard) gets its keys from \(name)")
+                + ", \($0.copiedCount) copied"
         }
         if let wanted = view.nodes, let members = view.members, Set(wanted) != Set(members.filter(\.isVoter).map(\.node)) {
             steps.append("\(name) moves from \(view.voters.joined(separator: ", ")) to \(wanted.joined(separator: ", "))")

@@ -127,12 +127,16 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package struct KeyMove: Codable, Hashable, Sendable {
         /// The shard that gets the keys.
         package var shard: String
-        /// `copying`, `handingOver`, `handedOver` or `finished`.
+        /// `copying`, `handingOver`, `handedOver`, `finished` or `calledOff`.
         package var stage: String
         /// How many keys this leader has copied.
         package var copiedCount: Int
+        /// True if the shard gives all its keys away.
+        package var isMerge: Bool?
 
         package static let finished = "finished"
+
+        package var isOver: Bool { stage == Self.finished || stage == "calledOff" }
     }
 
     package struct GroupMember: Codable, Hashable, Sendable {

@@ -136,8 +136,8 @@ extension ClusterBalance {
     private static func split(_ name: String, _ file: ParsedFile, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure)
         -> [String]
     {
-        let names = file.cluster.shards.map(\.name)
-        guard let shard = file.cluster.shards.first(where: { $0.name == name }) else {
+        let names = file.cluster.owners.map(\.name)
+        guard let shard = file.cluster.owners.first(where: { $0.name == name }) else {
             throw .configuration("there is no shard '\(name)': the shards are \(names.prefix(16).joined(separator: ", "))")
         }
         guard let leader = status.leader(of: name) else {
@@ -152,7 +152,8 @@ extension ClusterBalance {
             middle != shard.keys.lower
         else { throw .configuration("\(leader) has other keys or families for \(name) than the file: run decree apply first") }
         let halves = shard.keys.halves(at: middle)
-        let newName = (2...names.count + 2).map { "\(name.prefix(59))-\($0)" }.first { !names.contains($0) } ?? name
+        let taken: [String] = (file.cluster.shards + file.cluster.removedShards).map(\.name)
+        let newName = (2...taken.count + 2).map { "\(name.prefix(59))-\($0)" }.first { !taken.contains($0) } ?? name
         let fields = file.rows.fields(ofShard: name).filter { !$0.hasPrefix("keys:") }
         let lower = ["keys: '\(halves.lower)'"] + fields
         let upper = ["keys: '\(halves.upper)'", "from: \(name)"] + fields.filter { !$0.hasPrefix("from:") }

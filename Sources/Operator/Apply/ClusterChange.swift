@@ -3,7 +3,7 @@ import Foundation
 import Node
 import Sharding
 
-/// `decree apply`: writes the cluster file into the map, splits shards, and brings their replicas to the nodes that the file names, while the cluster serves.
+/// `decree apply`: writes the cluster file into the map, splits and merges shards, and brings their replicas to the nodes that the file names, while the cluster serves.
 package struct ClusterChange {
     private let cluster: ClusterDescription
     private let path: String
@@ -37,7 +37,8 @@ package struct ClusterChange {
         let known = Set(map.running.shards.map(\.name))
         let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.present.isEmpty }
         let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
-        let lines = map.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
+        let lines =
+            map.plan + removals.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
         for line in lines { printNow(line) }
         if lines.isEmpty { printNow("every shard is where \(path) wants it: there is nothing to do") }
         return !lines.isEmpty
@@ -46,6 +47,7 @@ package struct ClusterChange {
     /// Returns once every shard is where it should be.
     package mutating func run() throws(ExitFailure) {
         try moveMapFromRemovedNodes()
+        try callOffSplits()
         try map.run()
         try map.wait { missingMajority(map.status(), among: cluster) }
         var deadline = time(nil) + waitSeconds
@@ -54,7 +56,11 @@ package struct ClusterChange {
             guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw ClusterMap.conflict }
             guard let round = changes.advance(status, at: time(nil), ask: commands(status)) else {
                 try map.finish()
-                return printNow("every shard is where \(path) wants it")
+                printNow("every shard is where \(path) wants it")
+                for shard in cluster.shards where shard.target != nil {
+                    printNow("\(shard.name) is empty: with removed: true, its replicas go")
+                }
+                return
             }
             if round.hasProgress { deadline = time(nil) + waitSeconds }
             guard time(nil) < deadline else {
@@ -71,12 +77,15 @@ package struct ClusterChange {
         return ["new shards wait for \(unreachable); until then commands for all keys, like SCAN, fail"]
     }
 
+    private var removals: ShardRemovals { ShardRemovals(from: map.running, to: cluster) }
+
     private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }
 
     // MARK: Before anything is changed
 
     private func check(_ status: ClusterStatus) throws(ExitFailure) {
         if !removed.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
+        if let obstacle = removals.obstacle(status) { throw .configuration(obstacle) }
         for shard in cluster.shards {
             try check(shard, status)
             try checkSource(of: shard, status)
@@ -94,11 +103,11 @@ package struct ClusterChange {
         }
     }
 
-    /// A shard can pass on only keys that it has, and a split can't be undone.
+    /// A shard can pass on only keys that it has.
     private func checkSource(of shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
         guard !map.running.shards.contains(where: { $0.id == shard.id }),
             let source = cluster.shards.first(where: { $0.id == shard.source }),
-            let move = KeyMove(source, of: cluster, status)
+            let move = KeyMove(splitOff: source, of: cluster, status)
         else { return }
         throw .configuration("\(source.name) has yet to get its keys from \(move.source): finish that split before you add \(shard.name)")
     }
@@ -135,6 +144,19 @@ package struct ClusterChange {
             guard changes.moveMap(of: map.running, awayFrom: removed, status, ask: commands(status)) else { return nil }
             return "the map has not left \(removed.joined(separator: ", ")): look with decree status, and run this again"
         }
+    }
+
+    /// Comes before the map is written, since nodes with the new map look for the keys only in their source.
+    private func callOffSplits() throws(ExitFailure) {
+        var final: String?
+        try map.wait {
+            let status: ClusterStatus = map.status()
+            guard let (shard, error) = removals.callOffSplits(status, ask: commands(status)) else { return nil }
+            let text: String = "the split of \(shard) can't be called off: \(error.reason)"
+            if error.description.hasPrefix("ERR") { final = text }
+            return final == nil ? text : nil
+        }
+        if let final { throw .configuration(final) }
     }
 
     private func commands(_ status: ClusterStatus) -> ShardChanges.Ask {

@@ -2,28 +2,44 @@ import ClusterFile
 package import Node
 package import Sharding
 
-/// A pending transfer of keys to a shard whose entry in the cluster file has `from:`.
+/// A pending transfer of keys: to a shard whose entry in the cluster file has `from:`, or from one that has `into:`.
 package struct KeyMove: Hashable, Sendable {
-    package let shard: String
+    package let receiver: String
     package let source: String
+    package let isMerge: Bool
     /// The source's leader, if it is known. It moves the keys.
     package let leader: String?
     private let keys: String
 
     /// Nil if the shard has its keys.
-    package init?(_ shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
-        guard let source = cluster.shards.first(where: { $0.id == shard.source })?.name else { return nil }
-        let leader = status.leader(of: source)
-        let moves = leader.flatMap { status.replica(of: source, on: $0)?.keyMoves } ?? []
-        if moves.contains(where: { $0.shard == shard.name && $0.stage == StatusDocument.KeyMove.finished }) { return nil }
-        self.shard = shard.name
-        self.source = source
-        self.leader = leader
-        keys = shard.keys.text
+    package init?(splitOff shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
+        guard let source = shard.source.flatMap({ cluster.history[$0] }), !source.isRemoved else { return nil }
+        let keys: KeyRange = cluster.history.isTarget(shard) ? cluster.history.firstRange(of: shard) : shard.keys
+        self.init(keys, from: source.name, to: shard.name, isMerge: false, status)
     }
 
+    /// Nil if the shard has given all its keys away, or is not to.
+    package init?(merging shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
+        guard let target = cluster.history.target(of: shard) else { return nil }
+        self.init(shard.keys, from: shard.name, to: target.name, isMerge: true, status)
+    }
+
+    private init?(_ keys: KeyRange, from source: String, to receiver: String, isMerge: Bool, _ status: ClusterStatus) {
+        leader = status.leader(of: source)
+        let moves: [StatusDocument.KeyMove] = leader.flatMap { status.replica(of: source, on: $0)?.keyMoves } ?? []
+        let own: StatusDocument.KeyMove? = moves.first { $0.shard == receiver && $0.isMerge ?? false == isMerge }
+        guard own?.stage != StatusDocument.KeyMove.finished else { return nil }
+        (self.receiver, self.source, self.isMerge, self.keys) = (receiver, source, isMerge, keys.text)
+    }
+
+    /// The shard whose line in the cluster file asks for the move.
+    package var shard: String { isMerge ? source : receiver }
+
     /// The move's line in the plan.
-    package var description: String { "\(shard): gets its keys, \(keys), from \(source); both serve meanwhile" }
+    package var description: String {
+        (isMerge ? "\(source): gives its keys, \(keys), to \(receiver)" : "\(receiver): gets its keys, \(keys), from \(source)")
+            + "; both serve meanwhile"
+    }
 }
 
 extension ClusterStatus {
@@ -33,7 +49,7 @@ extension ClusterStatus {
     /// The shards that have received keys from others. Throws while keys are moving.
     func shardsWithMovedKeys() throws(ExitFailure) -> Set<String> {
         let moves = nodes.flatMap { node in node.status?.shards.flatMap { $0.keyMoves ?? [] } ?? [] }
-        guard moves.allSatisfy({ $0.stage == StatusDocument.KeyMove.finished }) else { throw Self.keysAreMoving }
+        guard moves.allSatisfy(\.isOver) else { throw Self.keysAreMoving }
         return Set(moves.map(\.shard))
     }
 }

@@ -2,7 +2,7 @@ package import Node
 package import RESP
 package import Sharding
 
-/// The second part of `decree apply`: splits shards and moves replicas, in rounds. Each round uses a fresh status. It has no socket and no clock, so the
+/// The second part of `decree apply`: splits and merges shards and moves replicas, in rounds. Each round uses a fresh status. It has no socket and no clock, so the
 /// simulator runs it too.
 package struct ShardChanges {
     /// Sends a `DECREE` command to a node, with a timeout.
@@ -21,6 +21,8 @@ package struct ShardChanges {
     private var obstacles: [String: String] = [:]
     /// When each shard's count of copied keys was last printed.
     private var countedAt: [String: Int] = [:]
+    /// The pairs of a removed shard and a node that has no replica of it.
+    private var deleted: Set<[String]> = []
 
     private static let secondsBetweenCounts: Int = 5
     /// Each move copies a whole table, and every node has other work to do.
@@ -39,11 +41,12 @@ package struct ShardChanges {
         addFirstReplicas(status, ask)
         let keyMoves = keyMoves(status)
         // A shard's replicas do not move while its keys do.
-        let splitting = Set(keyMoves.flatMap { [$0.shard, $0.source] })
+        let splitting = Set(keyMoves.flatMap { [$0.receiver, $0.source] })
         let moves = moves(status).filter { !splitting.contains($0.shard) }
         let busy = splitting.union(moves.map(\.shard))
         let leaders = leaderMoves(status).filter { !busy.contains($0.shard) }
-        if busy.isEmpty, leaders.isEmpty { return nil }
+        let removals: [String] = deleteRemovedShards(status, ask)
+        if busy.isEmpty, leaders.isEmpty, removals.isEmpty { return nil }
         // Moves that have begun come first.
         let begun = moves.filter { progress.lines[$0.shard] != nil }
         let current = (begun + moves.filter { progress.lines[$0.shard] == nil }).prefix(Self.movesMax)
@@ -51,7 +54,8 @@ package struct ShardChanges {
         for move in keyMoves.prefix(Self.movesMax) { perform(move, status, at: second, ask) }
         for move in current { perform(move, status, ask) }
         for (shard, line) in leaders { progress.report(line, of: shard) }
-        return Round(shards: keyMoves.map(\.shard) + current.map(\.shard) + leaders.map(\.shard), hasProgress: progress.lines != before)
+        return Round(
+            shards: keyMoves.map(\.shard) + current.map(\.shard) + leaders.map(\.shard) + removals, hasProgress: progress.lines != before)
     }
 
     /// Takes the next steps that move the map's replicas off these nodes. Returns false once they have moved.
@@ -64,7 +68,13 @@ package struct ShardChanges {
 
     // MARK: What is left to do
 
-    package func keyMoves(_ status: ClusterStatus) -> [KeyMove] { cluster.shards.compactMap { KeyMove($0, of: cluster, status) } }
+    /// In an order in which they can end. A shard's merge comes after the splits that it takes part in.
+    package func keyMoves(_ status: ClusterStatus) -> [KeyMove] {
+        let splits: [KeyMove] = cluster.shards.compactMap { KeyMove(splitOff: $0, of: cluster, status) }
+        let merges: [KeyMove] = cluster.shards.compactMap { KeyMove(merging: $0, of: cluster, status) }
+        let ordinals: [String: Int] = Dictionary(uniqueKeysWithValues: zip(cluster.shards.map(\.name), cluster.shards.indices))
+        return merges.isEmpty ? splits : (splits + merges).sorted { ordinals[$0.source] ?? 0 < ordinals[$1.source] ?? 0 }
+    }
 
     package func moves(_ status: ClusterStatus) -> [ReplicaMove] {
         ([mapGroup(among: cluster.nodes, status)] + cluster.shards).map { ReplicaMove($0, of: cluster, status) }.filter {
@@ -90,6 +100,24 @@ package struct ShardChanges {
 
     // MARK: Steps
 
+    /// Returns the shards that a node which answers may still have.
+    private mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: Ask) -> [String] {
+        cluster.removedShards.map(\.name).filter { shard in
+            var isLeft: Bool = false
+            for node in cluster.nodes.map(\.name) where status.answers(node) && !deleted.contains([shard, node]) {
+                // A node that still lists the shard has yet to take up the map.
+                if status.replica(of: shard, on: node) == nil,
+                    case .success = ask(node, ["REPLICA", "REMOVE", shard], Self.removingSeconds)
+                {
+                    deleted.insert([shard, node])
+                } else {
+                    isLeft = true
+                }
+            }
+            return isLeft
+        }
+    }
+
     /// A new shard waits for all of its first members. Some may have been named only after they had learnt of the shard.
     private func addFirstReplicas(_ status: ClusterStatus, _ ask: Ask) {
         for shard in cluster.shards where shard.source != nil && status.leader(of: shard.name) == nil {
@@ -102,18 +130,19 @@ package struct ShardChanges {
 
     private mutating func perform(_ move: KeyMove, _ status: ClusterStatus, at second: Int, _ ask: Ask) {
         var line = "\(move.source) has no leader at the moment"
-        let awaited = Set(status.nodes.flatMap { status.replica(of: move.shard, on: $0.name)?.waitingFor ?? [] }).filter {
+        let awaited = Set(status.nodes.flatMap { status.replica(of: move.receiver, on: $0.name)?.waitingFor ?? [] }).filter {
             !status.answers($0)
         }
-        if !awaited.isEmpty, status.leader(of: move.shard) == nil {
+        if !awaited.isEmpty, status.leader(of: move.receiver) == nil {
             line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
         } else if let leader = move.leader {
-            switch ask(leader, ["SPLIT", move.shard], Self.timeoutSeconds) {
-            case .success(let reply): line = reply == .ok ? "has its keys" : reply.text ?? "\(reply)"
+            switch ask(leader, [move.isMerge ? "MERGE" : "SPLIT", move.shard], Self.timeoutSeconds) {
+            case .success(let reply):
+                line = reply == .ok ? (move.isMerge ? "is merged into \(move.receiver)" : "has its keys") : reply.text ?? "\(reply)"
             case .failure(let error): line = "\(leader): \(error)"
             }
         }
-        guard progress.lines.updateValue(line, forKey: move.shard) != line else { return }
+        guard progress.lines.updateValue(line, forKey: move.description) != line else { return }
         // The number of keys grows all the time.
         let isCount = line.first?.isNumber ?? false
         if isCount, second < countedAt[move.shard, default: 0] + Self.secondsBetweenCounts { return }

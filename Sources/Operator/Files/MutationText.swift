@@ -39,6 +39,9 @@ enum MutationText {
         case .absentKeys: "copy the versions of watched keys from another shard"
         case .put(_, let rows, _): "copy \(rows.count) rows of keys from another shard"
         case .open: "serve keys that have come from another shard"
+        case .callOff: "call off a split"
+        case .clear: "delete the rows of an earlier copy"
+        case .merge(_, let step): "merge: " + text(step)
         }
     }
 

@@ -52,10 +52,11 @@ struct ImportLimits {
         try checkShard(of: [try Self.database(key.database).stored(key.name)])
     }
 
-    private func checkShard(of keys: [Key]) throws {
+    /// Returns how many shards have the keys.
+    @discardableResult private func checkShard(of keys: [Key]) throws -> Int {
         let shards: Set<Int?> = Set(keys.map(target.cluster.ordinal(owning:)))
         guard !shards.contains(nil) else { throw RequestError("no shard owns the key") }
-        guard shards.count <= 1 else { throw RequestError("its keys lie in several shards") }
+        return shards.count
     }
 
     func check(_ piece: RDBPiece) throws {
@@ -106,9 +107,10 @@ struct ImportLimits {
         guard command.description.takes(words.count) else { throw RequestError.wrongArity(command.description.name) }
         let parsed: ParsedCommand = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
         let keys: [Key] = parsed.operation?.routedKeys.all ?? []
-        try checkShard(of: keys)
+        // A lane keeps the order only for the keys of its own shard.
+        let spansShards: Bool = try checkShard(of: keys) > 1
         // `PFADD` is frequent, and cheap also in a script.
-        let isAlone: Bool = parsed.hasProcedureFallback && name != "PFADD" || keys.contains { Database(of: $0) != database }
+        let isAlone: Bool = spansShards || parsed.hasProcedureFallback && name != "PFADD" || keys.contains { Database(of: $0) != database }
         return request(keys.first.map(Database.name) ?? words.dropFirst().first ?? [], isAlone ? .alone : .usual)
     }
 }

@@ -196,7 +196,7 @@ final class ImportWriter {
     /// The state has to name every marker before it is written, and say that times are held.
     private func prepare(for requests: [ImportRequest]) throws {
         let before: ImportState = state
-        let shards: [ShardDescription] = target.cluster.shards
+        let shards: [ShardDescription] = target.cluster.owners
         if state.layouts.last?.lowerBounds != shards.map(\.keys.lower) {
             let name: Bytes = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
             let markers: [Bytes] = shards.map(\.keys).map { $0.lower + ($0.contains($0.lower + name + [0xFF]) ? [] : [0]) + name }

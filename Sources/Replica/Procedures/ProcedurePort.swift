@@ -1,6 +1,7 @@
 package import Commands
 package import Rows
 package import ShardState
+package import Sharding
 
 /// Carries out a shard's procedures.
 package protocol ProcedurePort: AnyObject {
@@ -8,9 +9,15 @@ package protocol ProcedurePort: AnyObject {
     var quick: (any QuickProcedurePort)? { get }
     /// The text of a script that has come as its hash; nil if this node does not have it. A text that has come along is kept.
     func text(of source: Procedure.Source) -> Bytes?
+    /// A procedure that uses another key than these has strayed.
+    func use(keys: [KeyRange])
     /// Runs a procedure on a thread of its own, one at a time. `time` is the group's, in milliseconds since 1970. Calls `completion` once, on the owner's thread. Nil if the rows could not be read,
     /// and nothing has happened.
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
+}
+
+extension ProcedurePort {
+    package func use(keys: [KeyRange]) {}
 }
 
 /// Carries out procedures on the table's thread.

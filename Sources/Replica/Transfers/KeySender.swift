@@ -11,27 +11,6 @@ package import Sharding
 /// Each step reads some rows, and has the other shard write them. Keys that change meanwhile are copied again. Once few are left,
 /// this shard hands the keys over: it refuses them from then on, the last changes follow, and the other shard serves them.
 package final class KeySender {
-    /// How the sender reaches both shards. `read` reads this node's own table.
-    package struct Access {
-        package typealias Completion = (ServiceReply) -> Void
-
-        let write: (Mutation, @escaping Completion) -> Void
-        let read: (Query, @escaping Completion) -> Void
-        let receiver: (Command, @escaping Completion) -> Void
-        /// The group's time; 0 if it is not known.
-        let time: () -> UInt64
-
-        package init(
-            write: @escaping (Mutation, @escaping Completion) -> Void, read: @escaping (Query, @escaping Completion) -> Void,
-            receiver: @escaping (Command, @escaping Completion) -> Void, time: @escaping () -> UInt64 = { 0 }
-        ) {
-            self.time = time
-            self.write = write
-            self.read = read
-            self.receiver = receiver
-        }
-    }
-
     private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
 
     private var stepSize: StepSize
@@ -42,6 +21,7 @@ package final class KeySender {
     private static let changedKeysMax: Int = 65_536
     private static let scannedAtOnce = 1024
     private static let pause = TimeSpan.milliseconds(100)
+    private static let pauseForLocks: TimeSpan = .milliseconds(10)
     private static let barTime: TimeSpan = .milliseconds(1000)
     private static let pauseForUpgrade: TimeSpan = .milliseconds(1000)
     /// A write that the receiver refuses is retried this many times. While no shard serves the keys, a new attempt gives them back sooner.
@@ -50,7 +30,7 @@ package final class KeySender {
 
     let receiver: ShardDescription
     let keys: KeyBounds
-    private let access: Access
+    let access: TransferAccess
     private let timing: any TimingPort
     private let firstElementCount: Int
 
@@ -94,7 +74,7 @@ package final class KeySender {
 
     /// A write of a client is held back for `holdMax` at most.
     package init(
-        _ receiver: ShardDescription, _ access: Access, _ timing: any TimingPort, limits: ShardLimits, holdMax: TimeSpan,
+        _ receiver: ShardDescription, _ access: TransferAccess, _ timing: any TimingPort, limits: ShardLimits, holdMax: TimeSpan,
         electionTimeout: TimeSpan
     ) {
         stepSize = StepSize(limits, electionTimeout: electionTimeout)
@@ -127,11 +107,11 @@ package final class KeySender {
     func found(_ stage: KeyTransfer.Stage) {
         guard !isRunning else { return }
         self.stage = stage
-        if stage < .finished { start() }
+        start()
     }
 
     package func start() {
-        guard !isRunning, stage != .finished else { return }
+        guard !isRunning, stage != .finished, stage != .calledOff else { return }
         isRunning = true
         begin()
     }
@@ -141,6 +121,12 @@ package final class KeySender {
         isRunning = false
         waiting = nil
         resetAttempt()
+    }
+
+    /// The log says so.
+    func callOff() {
+        stage = .calledOff
+        stop()
     }
 
     /// Whether writes have been held back for as long as they may.
@@ -222,17 +208,17 @@ package final class KeySender {
         stop()
     }
 
-    private func write(_ command: TransferCommand, then: @escaping (Outcome) -> Void) { access.write(.transfer(command), handle(then)) }
+    private func write(_ command: TransferCommand, then: @escaping (Outcome) -> Void) { access.write(command, completion: handle(then)) }
 
     private func read(_ query: Query, then: @escaping (Outcome) -> Void) { access.read(query, handle(then)) }
 
-    private func writeToReceiver(_ mutation: Mutation, then: @escaping (Outcome) -> Void) {
+    private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         let sentAt = timing.now
         let completion = handle { [self] outcome in
-            stepSize.sent(mutation.byteCount, in: timing.now - sentAt, clientsWait: false)
+            stepSize.sent(Mutation.transfer(command).byteCount, in: timing.now - sentAt, clientsWait: false)
             then(outcome)
         }
-        access.receiver(.mutation(mutation), completion)
+        access.writeToReceiver(command, completion: completion)
     }
 
     // MARK: An attempt
@@ -250,23 +236,33 @@ package final class KeySender {
             switch reached {
             case .copying, .handingOver: prepare()
             case .handedOver: removeRows(after: 0)
-            case .finished: stop()
+            case .finished, .calledOff: stop()
             }
         }
     }
 
     private func prepare() {
-        writeToReceiver(.transfer(.prepare(attempt: attempt, keys))) { [self] outcome in
+        writeToReceiver(.prepare(attempt: attempt, keys)) { [self] outcome in
+            guard outcome != .failed(.locked) else { return retryLater() }
             if outcome == .integer(1) {
                 // The last attempt had finished. Without one, the shard got its keys in another way, such as from a backup.
                 guard stage == .handingOver else { return refuse(.shardNotEmpty) }
                 return removeRows(after: 0)
             }
-            guard stage == .handingOver else { return copyLibraries { [self] in nextStep() } }
+            guard stage == .handingOver else { return beginCopy() }
             write(.takeBack(receiver: receiver.id.rawValue, attempt: attempt)) { [self] _ in
                 stage = .copying
-                copyLibraries { [self] in nextStep() }
+                beginCopy()
             }
+        }
+    }
+
+    /// The receiver of a merge has yet to delete what earlier attempts have copied.
+    private func beginCopy(clearingAfter id: UInt64 = 0) {
+        guard access.isMerge else { return copyLibraries { [self] in nextStep() } }
+        writeToReceiver(.clear(attempt: attempt, after: id)) { [self] outcome in
+            guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }
+            if next == 0 { nextStep() } else { beginCopy(clearingAfter: UInt64(clamping: next)) }
         }
     }
 
@@ -284,7 +280,7 @@ package final class KeySender {
 
     private func send(_ changes: [LibraryChange], then: @escaping () -> Void) {
         guard let first = changes.first else { return then() }
-        writeToReceiver(.transfer(.libraries(attempt: attempt, first))) { [self] _ in send(Array(changes.dropFirst()), then: then) }
+        writeToReceiver(.libraries(attempt: attempt, first)) { [self] _ in send(Array(changes.dropFirst()), then: then) }
     }
 
     /// Rows that were never copied come before changed ones. Otherwise hot keys would starve them.
@@ -306,7 +302,7 @@ package final class KeySender {
         if !isHandedOver { return handOver() }
         if !changedKeys.isEmpty { return readChangedKeys() }
         if collections.changedCount > 0 { return readChangedElements() }
-        copyLibraries { [self] in copyAbsentKeys { [self] in open() } }
+        if access.isMerge { open() } else { copyLibraries { [self] in copyAbsentKeys { [self] in open() } } }
     }
 
     /// Only checksums name these keys, so the receiver gets the versions of all.
@@ -314,7 +310,7 @@ package final class KeySender {
         read(.absentKeys) { [self] outcome in
             guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return retryLater() }
             guard !absent.versions.isEmpty else { return then() }
-            writeToReceiver(.transfer(.absentKeys(attempt: attempt, absent))) { _ in then() }
+            writeToReceiver(.absentKeys(attempt: attempt, absent)) { _ in then() }
         }
     }
 
@@ -357,7 +353,7 @@ package final class KeySender {
     /// Keys that have expired during the hand-over are gone for the receiver's first command.
     private func open() {
         let command = TransferCommand.open(attempt: attempt, time: max(time, access.time()), slotsBefore: slotsUsed)
-        writeToReceiver(.transfer(command)) { [self] _ in removeRows(after: 0) }
+        writeToReceiver(command) { [self] _ in removeRows(after: 0) }
     }
 
     private func removeRows(after id: UInt64) {
@@ -473,7 +469,7 @@ package final class KeySender {
     /// A retry may write the same rows twice. The next rows wait for their acknowledgement.
     private func send(_ rows: [TransferredRow]) {
         let (current, sentAt) = (run, timing.now)
-        access.receiver(.mutation(.transfer(.put(attempt: attempt, rows)))) { [weak self] reply in
+        access.writeToReceiver(.put(attempt: attempt, rows)) { [weak self] reply in
             guard let self, run == current else { return }
             switch reply {
             case .outcome(.done):
@@ -481,6 +477,7 @@ package final class KeySender {
                 let clientsWait = holdsWrites || isHandedOver
                 stepSize.sent(rows.reduce(0) { $0 + $1.byteCount }, in: timing.now - sentAt, clientsWait: clientsWait)
                 nextStep()
+            case .outcome(.failed(.locked)): wait(Self.pauseForLocks) { $0.send(rows) }
             case .outcome: retryLater()
             case .failed:
                 tries += 1

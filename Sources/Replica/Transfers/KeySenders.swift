@@ -6,21 +6,49 @@ import Sharding
 
 /// All shards that get keys from this one, on the node that leads it.
 final class KeySenders {
+    /// What the senders need of their replica.
+    struct Host {
+        let execute: (Command, _ isLocal: Bool, @escaping (ServiceReply) -> Void) -> Void
+        let shard: (ShardID) -> (any CommandExecutor)?
+        /// The group's time; 0 if it is not known.
+        let time: () -> UInt64
+        let keysHaveLeft: () -> Void
+        /// Whether the shard has parts of transactions across shards.
+        let hasParts: () -> Bool
+    }
+
     private let senders: [KeySender]
-    private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
+    private let host: Host
     private let timing: any TimingPort
     /// False until a shard that comes from a split is known to have its keys. It would give an empty range away.
     private var hasKeys: Bool
     private var ballot: Ballot?
     private var asksAt = Instant.distantFuture
 
-    init(
-        _ senders: [KeySender], hasKeys: Bool, _ timing: any TimingPort, readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
-    ) {
-        self.senders = senders
-        self.hasKeys = hasKeys
-        self.timing = timing
-        self.readTransfers = readTransfers
+    init(_ settings: ShardServer.Settings, _ host: Host, _ timing: any TimingPort) {
+        func makeSender(_ receiver: ShardDescription, isMerge: Bool) -> KeySender {
+            KeySender(
+                receiver, Self.access(to: receiver.id, merging: isMerge ? settings.shard.id : nil, host), timing, limits: settings.limits,
+                holdMax: settings.cluster.requestTimeout / 4, electionTimeout: settings.group.electionTimeout)
+        }
+        senders =
+            settings.receivers.map { makeSender($0, isMerge: false) } + (settings.target.map { [makeSender($0, isMerge: true)] } ?? [])
+        (self.host, self.timing, hasKeys) = (host, timing, settings.shard.source == nil)
+    }
+
+    private static func access(to receiver: ShardID, merging shard: ShardID?, _ host: Host) -> TransferAccess {
+        TransferAccess(
+            mergedShard: shard?.rawValue,
+            write: { mutation, completion in
+                host.execute(.mutation(mutation), false) { reply in
+                    if case .transfer(let command) = mutation, case .handOver = command.step { host.keysHaveLeft() }
+                    completion(reply)
+                }
+            }, read: { host.execute(.query($0), true, $1) },
+            receiver: { command, completion in
+                guard let other = host.shard(receiver) else { return completion(.failed(.unavailable("there is no such shard"))) }
+                other.execute(command, isLocal: false, completion: completion)
+            }, time: host.time)
     }
 
     /// The keys whose writes have to wait.
@@ -52,7 +80,7 @@ final class KeySenders {
     private func ask() {
         let current = ballot
         asksAt = .distantFuture
-        readTransfers { [weak self] reply in
+        host.execute(.query(.transfers), false) { [weak self] reply in
             guard let self, ballot == current else { return }
             guard case .outcome = reply, let transfers = reply.transfers else {
                 asksAt = timing.now + .milliseconds(200)
@@ -60,14 +88,14 @@ final class KeySenders {
             }
             if let own = transfers.incoming, own.stage >= .handedOver { hasKeys = true }
             for transfer in transfers.all {
-                senders.first { $0.receiver.id.rawValue == transfer.receiver }?.found(transfer.stage)
+                senders.first { $0.link == transfer.link }?.found(transfer.stage)
             }
         }
     }
 
     /// Begins to move keys to a shard, or reports the progress.
-    func start(_ receiver: ShardID) -> AdministrationReply {
-        guard let sender = senders.first(where: { $0.receiver.id == receiver }) else {
+    func start(_ link: KeyTransfer.Link) -> AdministrationReply {
+        guard let sender = senders.first(where: { $0.link == link }) else {
             return .error("the cluster file does not say that this shard gets keys from here")
         }
         guard hasKeys || sender.stage != nil else {
@@ -79,16 +107,46 @@ final class KeySenders {
         sender.start()
         switch refusal {
         case .shardNotEmpty?: return .error("\(sender.receiver.name) has keys of its own: keys can only move to a shard that has none")
+        case .keysElsewhere? where sender.access.isMerge: return .progress("waits until both shards have got their own keys")
         case .keysElsewhere?: return .error("the shard that \(sender.receiver.name) names after 'from' does not have its keys")
-        default: return sender.stage == .finished ? .done : .progress(sender.text)
+        default: break
         }
+        return switch stage(of: sender) {
+        case .finished: .done
+        case .calledOff: .error("the split has been called off: write removed: true for \(sender.receiver.name), and use another name")
+        case let stage: .progress(sender.text(at: stage))
+        }
+    }
+
+    /// Ends a split for good, unless its keys have left.
+    func callOff(_ receiver: ShardID, completion: @escaping (AdministrationReply) -> Void) {
+        host.execute(.mutation(.transfer(.callOff(receiver: receiver.rawValue))), false) { [weak self] reply in
+            switch reply {
+            case .outcome(.done):
+                self?.senders.first { $0.link == .split(to: receiver.rawValue) }?.callOff()
+                completion(.done)
+            case .outcome(.integer(Int64(KeyTransfer.Stage.handingOver.rawValue))):
+                completion(.busy("its keys are being handed over; try again"))
+            case .outcome(.integer): completion(.error("it has its keys already: merge the two shards instead"))
+            case .outcome(.failed(let failure)): completion(.busy(failure.errorText))
+            case .outcome: completion(.busy("the shard's answer does not fit; try again"))
+            case .failed(let failure): completion(.refused(failure.errorText))
+            }
+        }
+    }
+
+    /// A merged shard is needed as long as other participants may ask it about a transaction.
+    private func stage(of sender: KeySender) -> KeyTransfer.Stage? {
+        sender.access.isMerge && sender.stage == .finished && host.hasParts() ? .handedOver : sender.stage
     }
 
     /// Leaves out transfers that were refused.
     var progress: [KeyMoveProgress] {
         guard ballot != nil else { return [] }
         return senders.filter { $0.refusal == nil }.compactMap { sender in
-            sender.stage.map { KeyMoveProgress(receiver: sender.receiver.id, stage: $0, copiedCount: sender.copiedCount) }
+            stage(of: sender).map {
+                KeyMoveProgress(receiver: sender.receiver.id, isMerge: sender.access.isMerge, stage: $0, copiedCount: sender.copiedCount)
+            }
         }
     }
 }
@@ -96,16 +154,20 @@ final class KeySenders {
 /// The progress of a leader's key transfer to another shard.
 package struct KeyMoveProgress: Hashable, Sendable {
     package let receiver: ShardID
+    package let isMerge: Bool
     package let stage: KeyTransfer.Stage
     package let copiedCount: Int
 }
 
 extension KeySender {
-    fileprivate var text: String {
+    fileprivate var link: KeyTransfer.Link { access.isMerge ? .mergeInto(receiver.id.rawValue) : .split(to: receiver.id.rawValue) }
+
+    fileprivate func text(at stage: KeyTransfer.Stage?) -> String {
         switch stage {
-        case nil: "begins to move"
+        case nil, .calledOff: "begins to move"
         case .copying: "\(copiedCount) keys copied"
         case .handingOver: "hands the keys over"
+        case .handedOver where access.isMerge: "\(receiver.name) serves its keys; their former rows are being deleted"
         case .handedOver: "serves its keys; their former rows are being deleted"
         case .finished: "has its keys"
         }

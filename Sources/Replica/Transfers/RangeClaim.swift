@@ -1,5 +1,5 @@
 import Paxos
-import ShardState
+package import ShardState
 package import Sharding
 
 /// Has a shard's leader write the shard's range into the log, where the log lacks it (docs/protocol.md, "A shard's range").
@@ -53,4 +53,11 @@ final class RangeClaim {
 
 extension KeyBounds {
     package init(_ range: KeyRange) { self.init(lower: range.lower, upper: range.upper) }
+}
+
+extension KeyTransfers {
+    /// Keys that the shard has handed over, and that this description still gives it.
+    package func handedOverPart(of shard: ShardDescription) -> KeyBounds? {
+        all.first { $0.hasLeft && shard.keys.contains($0.keys.lower) && $0.link != shard.target.map { .mergeInto($0.rawValue) } }?.keys
+    }
 }

@@ -44,6 +44,8 @@ final class TransactionRecovery {
         waitMax = max(requestTimeout / 2, Self.recoveryDelay * 2)
     }
 
+    var hasParts: Bool { !parts.isEmpty }
+
     func state(of id: TransactionID) -> OpenTransaction.State? { parts[id]?.open.state }
 
     /// Those that may have been committed, and that the table does not show yet.

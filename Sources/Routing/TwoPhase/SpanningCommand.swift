@@ -40,6 +40,7 @@ final class SpanningCommand {
     func begin() {
         attemptCount += 1
         let attempt: Attempt = Attempt(coordinator)
+        if command.usedKeys.isEmpty { keys.insert(attempt.layout.firstKey) }
         attempt.layout.locate(concernsAllKeys ? nil : keys) { [self] failure in
             if let failure { return finish(failure) }
             if let whole = command.asTransaction, let parts = ShardParts(whole, attempt.layout) {

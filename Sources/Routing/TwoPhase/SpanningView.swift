@@ -85,7 +85,7 @@ final class SpanningView: SpanningRows {
             }
         case .modifiedSlots(let keys): versions(of: keys, completion)
         case .libraries:
-            let shard: String = librariesKey.flatMap(layout.holder) ?? layout.holder(at: 0)
+            let shard: String = librariesKey.flatMap(layout.holder) ?? layout.holder(of: layout.firstKey) ?? ""
             ask([shard: read(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
                 let outcome: Outcome? = answers[shard]?.outcomes.first
                 rest(on: outcome, \.libraries, in: shard) ? completion(outcome) : fail(.conflict) { completion(nil) }
@@ -117,15 +117,14 @@ final class SpanningView: SpanningRows {
 
     /// The keys of a shard that has not got them yet come with those of its source.
     private func scan(from cursor: ScanCursor, _ page: (UInt64) -> Query, _ completion: @escaping (Outcome?) -> Void) {
-        let all: [ShardDescription] = layout.cluster.shards
-        guard cursor.ordinal < all.count else { return completion(.page(next: 0, keys: [])) }
-        let (name, following): (String, UInt64) = (
-            all[cursor.ordinal].name, cursor.ordinal + 1 < all.count ? ScanCursor(ordinal: cursor.ordinal + 1, after: 0)?.rawValue ?? 0 : 0
-        )
-        list(page(cursor.after), in: layout.ranges.filter { $0.key == name }) { outcomes in
+        guard let step = ScanStep(at: cursor, in: layout.cluster) else { return completion(.page(next: 0, keys: [])) }
+        let name: String = layout.cluster.shards[step.ordinal].name
+        list(page(step.after), in: layout.ranges.filter { $0.key == name }) { outcomes in
             guard let outcomes else { return completion(nil) }
-            guard case .page(let next, let keys)? = outcomes.first else { return completion(.page(next: following, keys: [])) }
-            completion(.page(next: next == 0 ? following : ScanCursor(ordinal: cursor.ordinal, after: next)?.rawValue ?? 0, keys: keys))
+            guard case .page(let next, let keys)? = outcomes.first else {
+                return completion(.page(next: step.cursor(next: 0) ?? 0, keys: []))
+            }
+            completion(.page(next: step.cursor(next: next) ?? 0, keys: keys))
         }
     }
 

@@ -49,6 +49,7 @@ package struct DeferredCommands: Sendable {
 
     func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) || parts.locks.overlap(footprint) }
     func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.use(range) }
+    var useWholeDatabase: Bool { use(KeyBounds(lower: [], upper: [])) }
     func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 

@@ -1,12 +1,22 @@
-import Commands
 package import Rows
 
 /// Keys that move from one shard to another while both serve (docs/protocol.md, "Moving keys"). Both shards have a record of it.
 ///
 /// A shard's first range is recorded as keys that come to it, without an attempt.
 package struct KeyTransfer: Hashable, Sendable {
+    /// Which way the keys take. A shard has one transfer for each. The other shard is named by its number.
+    package enum Link: Hashable, Comparable, Sendable {
+        /// The keys with which this shard begins.
+        case first
+        case split(to: UInt32)
+        case mergeInto(UInt32)
+        case mergeFrom(UInt32)
+    }
+
     /// The numbers are part of the disk format.
     package enum Stage: UInt8, Hashable, Sendable {
+        /// The keys stay where they are. An operator has ended a split for good, or a flush has spoilt one attempt of a merge.
+        case calledOff = 0
         /// The keys are copied, and their former shard serves them.
         case copying = 1
         /// Neither shard serves the keys, until the new one has their last changes.
@@ -17,129 +27,113 @@ package struct KeyTransfer: Hashable, Sendable {
         case finished = 4
     }
 
-    /// The number of the shard that gets the keys. Nil where they come to this one.
-    package let receiver: UInt32?
+    /// The rows that a merge has copied so far. They lie among the shard's own.
+    package struct Copy: Hashable, Sendable {
+        /// No row up to this id belongs to any attempt.
+        var rowsBefore: UInt64 = 0
+        /// By database: how many keys the present attempt has made.
+        var sizes: [UInt64] = []
+
+        package init() {}
+    }
+
+    package let link: Link
     package let keys: KeyBounds
     /// Each attempt to copy the keys has a number: the slot in which the former shard began it.
     package internal(set) var attempt: UInt64
     package internal(set) var stage: Stage
     /// Where keys have come to this shard: as many slots as the former one had used. See `KeyTransfers.modifiedSlot`.
     package internal(set) var slotsBefore: UInt64
+    /// Only for `mergeFrom`.
+    package internal(set) var copy: Copy
 
-    package init(receiver: UInt32?, keys: KeyBounds, attempt: UInt64, stage: Stage, slotsBefore: UInt64 = 0) {
-        self.receiver = receiver
+    package init(_ link: Link, keys: KeyBounds, attempt: UInt64, stage: Stage, slotsBefore: UInt64 = 0, copy: Copy = Copy()) {
+        self.link = link
         self.keys = keys
         self.attempt = attempt
         self.stage = stage
         self.slotsBefore = slotsBefore
+        self.copy = copy
+    }
+
+    /// The number of the shard that gets the keys. Nil where they come to this one.
+    package var receiver: UInt32? {
+        switch link {
+        case .split(let receiver), .mergeInto(let receiver): receiver
+        case .first, .mergeFrom: nil
+        }
     }
 
     /// The range with which the shard has begun, or for which it waits. No keys have been copied.
     package var isFirstRange: Bool { attempt == 0 }
 
-    /// Whether this shard serves a key, as far as this transfer goes.
-    func serves(_ key: [UInt8]) -> Bool {
-        receiver == nil ? stage >= .handedOver && keys.contains(key) : stage == .copying || !keys.contains(key)
-    }
+    /// This shard has begun to serve the keys.
+    package var hasArrived: Bool { receiver == nil && stage >= .handedOver }
+
+    /// This shard has stopped serving the keys.
+    package var hasLeft: Bool { receiver != nil && stage > .copying }
 }
 
 extension KeyTransfer.Stage: Comparable {
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// The byte form: the receiver's number + 1, or 0, as a varint; the lower bound; the optional upper one; attempt u64, stage u8, slots u64.
+extension KeyTransfer.Link {
+    private static let shardCount: Int64 = 1 << 32
+
+    /// As the table has it: a shard's number, plus 2^32 for a merge into it, and 2^33 for one from it. The first keys have -1.
+    package var number: Int64 {
+        switch self {
+        case .first: -1
+        case .split(let shard): Int64(shard)
+        case .mergeInto(let shard): Int64(shard) + Self.shardCount
+        case .mergeFrom(let shard): Int64(shard) + 2 * Self.shardCount
+        }
+    }
+
+    package init?(number: Int64) {
+        let shard: UInt32 = UInt32(truncatingIfNeeded: number)
+        guard let link = [Self.first, .split(to: shard), .mergeInto(shard), .mergeFrom(shard)].first(where: { $0.number == number }) else {
+            return nil
+        }
+        self = link
+    }
+}
+
+/// The byte form: the link's number + 1 as a varint; the lower bound; the optional upper one; attempt u64, stage u8, slots u64. Keys that come
+/// by a merge also have their `Copy`.
 extension KeyTransfer: ByteForm {
-    package var byteCount: Int { keys.lower.count + (keys.upper?.count ?? 0) + 26 }
+    package var byteCount: Int { keys.lower.count + (keys.upper?.count ?? 0) + copy.byteCount + 26 }
 
     package func write(to writer: inout ByteWriter) {
-        writer.writeVarint(receiver.map { UInt64($0) + 1 } ?? 0)
+        writer.writeVarint(UInt64(link.number + 1))
         writer.write(counted: keys.lower)
         writer.write(optional: keys.upper)
         writer.write(attempt)
         writer.write(stage.rawValue)
         writer.write(slotsBefore)
+        if case .mergeFrom = link { copy.write(to: &writer) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        let number = try reader.readVarint()
-        guard number <= UInt64(UInt32.max) + 1 else { throw .malformed("the number of a shard") }
+        guard let link = Link(number: Int64(clamping: try reader.readVarint()) - 1) else { throw .malformed("the number of a shard") }
         let (keys, attempt) = (try KeyBounds(from: &reader), try reader.read(UInt64.self))
         guard let stage = Stage(rawValue: try reader.read()) else { throw .malformed("the stage of a transfer") }
-        self.init(
-            receiver: number == 0 ? nil : UInt32(number - 1), keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read())
+        self.init(link, keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read())
+        if case .mergeFrom = link { copy = try Copy(from: &reader) }
     }
 }
 
-/// All transfers of a shard's keys. They are replicated state beside its rows.
-package struct KeyTransfers: Hashable, Sendable {
-    /// First the one that has brought keys here, then ascending by receiver.
-    package let all: [KeyTransfer]
-    /// Most shards of small clusters need not look at a command's keys.
-    let servesAll: Bool
+/// The byte form: the id, and the list of sizes, all as varints.
+extension KeyTransfer.Copy: ByteForm {
+    package var byteCount: Int { 4 * sizes.count + 8 }
 
-    package init(_ all: [KeyTransfer] = []) {
-        self.all = all.sorted { Self.order($0) < Self.order($1) }
-        servesAll = all.allSatisfy { $0.receiver == nil && $0.stage >= .handedOver && $0.keys == .all }
+    package func write(to writer: inout ByteWriter) {
+        writer.writeVarint(rowsBefore)
+        writer.write(list: sizes) { $0.writeVarint($1) }
     }
 
-    private static func order(_ transfer: KeyTransfer) -> Int64 { transfer.receiver.map(Int64.init) ?? -1 }
-
-    /// Keys come from another shard, which still serves them.
-    var isArriving: Bool { incoming.map { $0.stage < .handedOver } ?? false }
-
-    /// Whether this attempt may still write into the shard.
-    func isCopying(_ attempt: UInt64) -> Bool { incoming?.attempt == attempt && incoming?.stage == .copying }
-
-    /// The shard's own range. Nil below feature level 3, unless a split has brought keys here.
-    package var incoming: KeyTransfer? { all.first.flatMap { $0.receiver == nil ? $0 : nil } }
-
-    package internal(set) subscript(receiver: UInt32?) -> KeyTransfer? {
-        get { all.first { $0.receiver == receiver } }
-        set { self = KeyTransfers(all.filter { $0.receiver != receiver } + (newValue.map { [$0] } ?? [])) }
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        (rowsBefore, sizes) = (try reader.readVarint(), try reader.readList { (item) throws(CodingError) in try item.readVarint() })
     }
-
-    package func serves(_ key: [UInt8]) -> Bool { all.allSatisfy { $0.serves(key) } }
-
-    /// Whether the shard still has all of these keys that it has ever served.
-    func serves(_ ranges: [KeyBounds]) -> Bool {
-        ranges.isEmpty
-            || !isArriving && !all.contains { $0.receiver != nil && $0.stage > .copying && ranges.contains(where: $0.keys.overlaps) }
-    }
-
-    /// The same as ranges, ascending.
-    package var servedRanges: [KeyBounds] {
-        all.reduce([.all]) { ranges, transfer in
-            if transfer.receiver == nil { return transfer.stage >= .handedOver ? [transfer.keys] : [] }
-            return transfer.stage == .copying ? ranges : ranges.flatMap { $0.subtracting(transfer.keys) }
-        }
-    }
-
-    /// Whether a scan meets the key here. It comes to the other shard later, which shows its keys once it serves them.
-    func shows(_ key: [UInt8]) -> Bool {
-        all.allSatisfy { $0.receiver == nil ? $0.serves(key) : $0.stage < .handedOver || !$0.keys.contains(key) }
-    }
-
-    func serves(_ command: Command) -> Bool {
-        if case .mutation(let mutation) = command, mutation.isFlush, !allowsFlush { return false }
-        return switch command.keys {
-        case .none: true
-        case .one(let key): serves(key)
-        case .several(let keys): keys.allSatisfy(serves)
-        }
-    }
-
-    /// Whatever is handed over must not change until the other shard has it.
-    private var allowsFlush: Bool {
-        all.allSatisfy { $0.receiver == nil ? $0.stage >= .handedOver : $0.stage != .handingOver }
-    }
-
-    /// The slot by which `WATCH` knows the last change of a key, so that no two changes have the same, though the key's shards count their slots apart.
-    /// A row that has moved keeps what its former shard said, as a negative number.
-    func modifiedSlot(_ state: KeyState?) -> UInt64 {
-        guard let slot = state?.modifiedSlot else { return 0 }
-        return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ (incoming?.slotsBefore ?? 0)
-    }
-
-    /// What the row of a key gets that has moved here. Without a slot of its former shard it counts as changed.
-    static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
 }

@@ -5,32 +5,32 @@ extension KeyTransfers {
     /// Applies `command` to the transfers and to `rows`. `StateMachine` applies a `.libraries` command of the current attempt itself, so
     /// only an outdated one arrives here.
     mutating func perform(_ command: TransferCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        switch command {
+        let (link, step): (KeyTransfer.Link, TransferCommand) = (command.link, command.step)
+        switch step {
         case .claim(let keys, let isAwaited):
             // A split empties the shard that awaits its keys, so a shard that has rows must not start to await any.
             let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isFirstRange ?? true
-            if mayClaim { self[nil] = KeyTransfer(receiver: nil, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
+            if mayClaim { self[.first] = KeyTransfer(.first, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
             return .done
-        case .begin(let receiver, let keys):
-            let existing = self[receiver]
-            let stage = existing?.stage ?? .copying
-            // A shard that received its keys from another shard may give away only keys that it has received.
-            let hasKeys = incoming.map { $0.stage >= .handedOver && $0.keys.contains(keys) } ?? true
-            guard stage > .copying || hasKeys else { return .failed(.keysElsewhere) }
-            self[receiver] = KeyTransfer(
-                receiver: receiver, keys: stage > .copying ? existing?.keys ?? keys : keys, attempt: slot, stage: stage)
-            return .integers([Int64(clamping: slot), Int64(stage.rawValue)])
-        case .takeBack(let receiver, let attempt):
-            guard self[receiver]?.attempt == attempt, self[receiver]?.stage == .handingOver else {
-                return .failed(.transferOutdated)
-            }
-            self[receiver]?.stage = .copying
+        case .begin(_, let keys): return begin(link, keys, slot: slot)
+        case .callOff:
+            guard self[link]?.hasLeft != true else { return .integer(Int64(self[link]?.stage.rawValue ?? 0)) }
+            self[link] = KeyTransfer(link, keys: self[link]?.keys ?? KeyBounds(lower: [], upper: []), attempt: slot, stage: .calledOff)
             return .done
-        case .handOver(let receiver, let attempt):
-            guard self[receiver]?.attempt == attempt, self[receiver]?.stage == .copying else { return .failed(.transferOutdated) }
-            self[receiver]?.stage = .handingOver
-            return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ (incoming?.slotsBefore ?? 0))])
-        case .remove(let receiver, let after): return try remove(receiver, after: after, from: &rows)
+        case .takeBack(_, let attempt):
+            guard self[link]?.attempt == attempt, self[link]?.stage == .handingOver else { return .failed(.transferOutdated) }
+            self[link]?.stage = .copying
+            return .done
+        case .handOver(_, let attempt):
+            guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
+            self[link]?.stage = .handingOver
+            return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ slotsBefore)])
+        case .remove(_, let after):
+            guard let transfer = self[link], transfer.hasLeft else { return .failed(.transferOutdated) }
+            let next: UInt64 = try Self.remove(transfer.keys, after: after, from: &rows)
+            self[link]?.stage = next == 0 ? .finished : .handedOver
+            return .integer(Int64(clamping: next))
+        case .prepare(let attempt, let keys) where link != .first: return prepare(merge: link, attempt, keys, largestID: rows.largestID)
         case .prepare(let attempt, let keys):
             if let incoming {
                 if incoming.stage >= .handedOver { return .integer(1) }
@@ -39,37 +39,69 @@ extension KeyTransfers {
                 return .failed(.shardNotEmpty)
             }
             if rows.count > 0 { rows.removeAll() }
-            self[nil] = KeyTransfer(receiver: nil, keys: keys, attempt: attempt, stage: .copying)
+            self[.first] = KeyTransfer(.first, keys: keys, attempt: attempt, stage: .copying)
             return .integer(0)
-        case .libraries: return .failed(.transferOutdated)
+        case .clear(let attempt, let after):
+            guard let transfer = self[link], isCopying(attempt, link) else { return .failed(.transferOutdated) }
+            return .integer(Int64(clamping: try Self.remove(transfer.keys, after: max(after, transfer.copy.rowsBefore), from: &rows)))
+        case .libraries, .merge: return .failed(.transferOutdated)
         case .absentKeys(let attempt, _): return isCopying(attempt) ? .done : .failed(.transferOutdated)
         case .put(let attempt, let parts, let ignoresExpiry):
-            guard isCopying(attempt) else { return .failed(.transferOutdated) }
-            let time = rows.time
+            guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
+            let (time, sizes): (UInt64, [UInt64]?) = (rows.time, link == .first ? nil : Self.sizes(of: rows))
             if ignoresExpiry { rows.forgetTime() }
             defer { rows.advance(to: time) }
             for part in parts { guard try Self.put(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
+            if let sizes, let copied = self[link]?.copy.sizes {
+                self[link]?.copy.sizes = zip(copied, zip(Self.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
+            }
             return .done
         case .open(let attempt, let time, let slotsBefore):
-            guard incoming?.attempt == attempt else { return .failed(.transferOutdated) }
+            guard self[link]?.attempt == attempt, self[link]?.stage != .calledOff else { return .failed(.transferOutdated) }
             // Adopts the former shard's time, so that keys that had expired there stay expired.
             rows.advance(to: time)
-            self[nil]?.stage = .handedOver
-            self[nil]?.slotsBefore = slotsBefore
+            self[link]?.stage = .handedOver
+            self[link]?.slotsBefore = slotsBefore
             return .done
         }
     }
 
-    /// The most rows that one `.remove` command examines.
+    private mutating func begin(_ link: KeyTransfer.Link, _ keys: KeyBounds, slot: UInt64) -> Outcome {
+        let existing: KeyTransfer? = self[link]
+        let stage: KeyTransfer.Stage = existing?.stage ?? .copying
+        // A shard may give away only keys that it has received. To give away all, it has to know its range.
+        let knowsKeys: Bool = if case .mergeInto = link { incoming != nil } else { true }
+        guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
+        self[link] = KeyTransfer(link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: slot, stage: stage)
+        return .integers([Int64(clamping: slot), Int64(stage.rawValue)])
+    }
+
+    private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, largestID: UInt64) -> Outcome {
+        let existing: KeyTransfer? = self[link]
+        if existing?.hasArrived == true { return .integer(1) }
+        guard attempt > existing?.attempt ?? 0 else { return .failed(.transferOutdated) }
+        // A split would still empty this shard, and the copy would overwrite keys that are the shard's own.
+        guard incoming?.hasArrived == true, !all.contains(where: { $0.link != link && $0.receiver == nil && $0.keys.overlaps(keys) }) else {
+            return .failed(.keysElsewhere)
+        }
+        var copy: KeyTransfer.Copy = KeyTransfer.Copy()
+        (copy.rowsBefore, copy.sizes) = (existing?.copy.rowsBefore ?? largestID, Array(repeating: 0, count: Database.count))
+        self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)
+        return .integer(0)
+    }
+
+    private static func sizes(of rows: some Rows) -> [UInt64] {
+        (0..<Int64(Database.count)).compactMap { Database($0).map { rows.size(of: $0) } }
+    }
+
+    /// The most rows that one command examines.
     private static let removedAtOnceMax = 500
 
-    private mutating func remove(_ receiver: UInt32, after id: UInt64, from rows: inout some Rows) throws -> Outcome {
-        guard let transfer = self[receiver], transfer.stage > .copying else { return .failed(.transferOutdated) }
-        let page = try rows.keys(after: id, limit: Self.removedAtOnceMax)
-        for row in page where transfer.keys.contains(row.key) { _ = try rows.remove(row.key) }
-        let isLast = page.count < Self.removedAtOnceMax
-        self[receiver]?.stage = isLast ? .finished : .handedOver
-        return .integer(isLast ? 0 : Int64(clamping: page.last?.id ?? 0))
+    /// Returns the id after which to go on, or 0 at the end.
+    private static func remove(_ keys: KeyBounds, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
+        let page = try rows.keys(after: id, limit: removedAtOnceMax)
+        for row in page where keys.contains(row.key) { _ = try rows.remove(row.key) }
+        return page.count < removedAtOnceMax ? 0 : page.last?.id ?? 0
     }
 
     /// Returns false if the shard lacks the collection to which the part belongs.

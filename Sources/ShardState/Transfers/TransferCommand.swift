@@ -9,6 +9,8 @@ package enum TransferCommand: Hashable, Sendable {
 
     /// Begins a new attempt to copy the keys. The outcome is its number, and the stage that the transfer had reached before.
     case begin(receiver: UInt32, KeyBounds)
+    /// The split does not happen. If the keys have left, the outcome is the stage of their transfer.
+    case callOff(receiver: UInt32)
     /// The receiver has lost what it had, and the keys are served here again.
     case takeBack(receiver: UInt32, attempt: UInt64)
     /// The shard does not serve the keys any more. The outcome is the log's time, and how many slots have been used.
@@ -21,6 +23,8 @@ package enum TransferCommand: Hashable, Sendable {
 
     /// Empties the shard for the keys of a new attempt. The outcome is 1 if the shard serves them already, and otherwise 0.
     case prepare(attempt: UInt64, KeyBounds)
+    /// For a merge, where `prepare` can't empty the shard: deletes some rows of earlier attempts, as `remove` does.
+    case clear(attempt: UInt64, after: UInt64)
     /// Only the former shard decides what has expired, so the rows are written as if no time had passed. Release 0.2.0 went by this shard's time.
     case put(attempt: UInt64, [TransferredRow], ignoresExpiry: Bool = true)
     case libraries(attempt: UInt64, LibraryChange)
@@ -29,9 +33,28 @@ package enum TransferCommand: Hashable, Sendable {
     /// The shard has all keys, and serves them from now on.
     case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64)
 
+    /// One of the steps above, for a merge. Both shards get it in this form, which names the one whose keys move.
+    indirect case merge(of: UInt32, TransferCommand)
+
+    /// The command without its `merge`.
+    package var step: TransferCommand { if case .merge(_, let step) = self { step } else { self } }
+
+    /// The transfer that the command is about.
+    package var link: KeyTransfer.Link {
+        let source: UInt32? = if case .merge(let source, _) = self { source } else { nil }
+        switch step {
+        case .begin(let receiver, _), .callOff(let receiver), .takeBack(let receiver, _), .handOver(let receiver, _),
+            .remove(let receiver, _):
+            return source == nil ? .split(to: receiver) : .mergeInto(receiver)
+        case .claim, .prepare, .clear, .put, .libraries, .absentKeys, .open, .merge: return source.map { .mergeFrom($0) } ?? .first
+        }
+    }
+
+    var needsRoom: Bool { if case .put = step { true } else { false } }
+
     var neededLevel: UInt16 {
         switch self {
-        case .claim, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
+        case .claim, .callOff, .clear, .merge, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
         case .begin, .takeBack, .handOver, .remove, .prepare, .put, .open: 2
         }
     }
@@ -72,7 +95,8 @@ extension TransferCommand {
     var byteCount: Int {
         switch self {
         case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
-        case .takeBack, .handOver, .remove, .open: 25
+        case .callOff, .takeBack, .handOver, .remove, .clear, .open: 25
+        case .merge(_, let step): step.byteCount + 5
         case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
         case .libraries(_, let change): change.byteCount + 9
         case .absentKeys(_, let keys): keys.byteCount + 9
@@ -106,11 +130,24 @@ extension TransferCommand {
             write(12, nil, attempt)
             keys.write(to: &writer)
         case .claim(let keys, let isAwaited): write(isAwaited ? 11 : 10, keys: keys)
+        case .callOff(let receiver): write(13, receiver)
+        case .clear(let attempt, let after): write(14, nil, attempt, after)
+        case .merge(let source, let step):
+            write(15, source)
+            step.write(to: &writer)
         }
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
-        let number = try reader.read(UInt8.self)
+        let number: UInt8 = try reader.read()
+        guard number == 15 else {
+            self = try TransferCommand(number, from: &reader)
+            return
+        }
+        self = .merge(of: try reader.read(), try TransferCommand(try reader.read(), from: &reader))
+    }
+
+    private init(_ number: UInt8, from reader: inout ByteReader) throws(CodingError) {
         switch number {
         case 1: self = .begin(receiver: try reader.read(), try KeyBounds(from: &reader))
         case 2: self = .takeBack(receiver: try reader.read(), attempt: try reader.read())
@@ -122,6 +159,8 @@ extension TransferCommand {
         case 9: self = .libraries(attempt: try reader.read(), try LibraryChange(from: &reader))
         case 10, 11: self = .claim(try KeyBounds(from: &reader), isAwaited: number == 11)
         case 12: self = .absentKeys(attempt: try reader.read(), try AbsentKeys(from: &reader))
+        case 13: self = .callOff(receiver: try reader.read())
+        case 14: self = .clear(attempt: try reader.read(), after: try reader.read())
         default: throw .malformed("a transfer of keys")
         }
     }

@@ -41,6 +41,8 @@ struct Participant {
     }
 
     private func serves(_ interpreter: Interpreter) -> Bool {
+        // A part without keys would keep a shard in use that may be removed.
+        guard interpreter.transfers.merge?.hasLeft != true else { return false }
         guard case .prepare(let prepare) = step else { return interpreter.serves(command.mutation) }
         return interpreter.serves(.transaction(prepare.transaction)) && interpreter.transfers.serves(prepare.ranges)
     }

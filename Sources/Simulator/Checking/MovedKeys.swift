@@ -1,8 +1,9 @@
 import Commands
+import Paxos
 import Rows
 import ShardState
 
-/// The keys of a split, as one of its two shards has them when they change hands. Both have to have the same, whether a client looks or not.
+/// The keys of a split or a merge, as one of its two shards has them when they change hands. Both have to have the same, whether a client looks or not.
 struct MovedKeys: Sendable {
     private struct Content: Equatable, Sendable {
         let value: Bytes
@@ -10,20 +11,19 @@ struct MovedKeys: Sendable {
         let expiresAt: UInt64?
     }
 
-    /// Nil in the shard that gets them.
-    let receiver: UInt32?
-    let attempt: UInt64
+    let transfer: KeyTransfer
     private let time: UInt64
     private var contents: [Key: Content] = [:]
 
     /// Nil unless the command that `table` has just applied has handed keys over, or has begun to serve them.
     init?(after mutation: Mutation, in table: ReferenceTable, before: KeyTransfers) {
-        switch mutation {
-        case .transfer(.handOver(let shard, let number)): (receiver, attempt) = (shard, number)
-        case .transfer(.open(let number, _, _)): (receiver, attempt) = (nil, number)
+        guard case .transfer(let command) = mutation, let transfer: KeyTransfer = table.machine.transfers[command.link],
+            transfer.stage != before[command.link]?.stage
+        else { return nil }
+        switch command.step {
+        case .handOver, .open: self.transfer = transfer
         default: return nil
         }
-        guard let transfer: KeyTransfer = table.machine.transfers[receiver], transfer.stage != before[receiver]?.stage else { return nil }
         time = table.rows.time
         for row in table.rows.rows where transfer.keys.contains(row.key) {
             // A collection has another number in each shard.
@@ -32,6 +32,12 @@ struct MovedKeys: Sendable {
                 value: collection.map { Array("\($0.kind) \($0.count) \($0.details)".utf8) } ?? row.value,
                 elements: collection.map { table.rows.elements(in: .all, of: $0.id, limit: .max) } ?? [], expiresAt: row.expiresAt)
         }
+    }
+
+    func isOriginal(in source: ShardID, of copy: MovedKeys, in receiver: ShardID) -> Bool {
+        let links: [KeyTransfer.Link] = [transfer.link, copy.transfer.link]
+        return transfer.attempt == copy.transfer.attempt
+            && (links == [.split(to: receiver.rawValue), .first] || links == [.mergeInto(receiver.rawValue), .mergeFrom(source.rawValue)])
     }
 
     /// Keys that have expired meanwhile need not be copied.

@@ -14,11 +14,13 @@ extension Simulation {
             var problems = calls.answers { node($0).life?.number == $1 }
             if let problem = chosen[ordinal].problem { problems.append(problem) }
             if let problem = chosen[ordinal].copyProblem() { problems.append(problem) }
-            let given: [MovedKeys] = chosen.indices.flatMap { chosen[$0].movedKeys() }.filter {
-                $0.receiver == cluster.shards[ordinal].id.rawValue
-            }
-            for copy in chosen[ordinal].movedKeys() where copy.receiver == nil {
-                problems += given.filter { $0.attempt == copy.attempt }.compactMap(copy.problem(asCopyOf:))
+            for copy in chosen[ordinal].movedKeys() where copy.transfer.receiver == nil {
+                let given: [MovedKeys] = chosen.indices.flatMap { source in
+                    chosen[source].movedKeys().filter {
+                        $0.isOriginal(in: cluster.shards[source].id, of: copy, in: cluster.shards[ordinal].id)
+                    }
+                }
+                problems += given.compactMap(copy.problem(asCopyOf:))
             }
             problems += calls.effects(of: servers(ofShard: ordinal).flatMap { chosen[$0].effective() })
             problems += calls.localReads(
@@ -36,7 +38,7 @@ extension Simulation {
     /// Every TTL has run out since the last write, unless the group's time was once ahead.
     private func expiryProblems(ofShard ordinal: Int) -> [String] {
         guard !options.changesMembers && !options.isWholeNode || clocksAreRightUntil == .distantFuture else { return [] }
-        guard let table = try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot) else { return [] }
+        guard !isRemoved(ordinal), let table = try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot) else { return [] }
         let left = table.rows.rows.filter { $0.expiresAt != nil }.map { String(decoding: $0.key, as: UTF8.self) }
         return left.isEmpty ? [] : ["expiry: \(left.joined(separator: ", ")) has not been deleted"]
     }

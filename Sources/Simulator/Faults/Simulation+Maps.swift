@@ -42,7 +42,7 @@ extension NodeLife {
                 life.server.use(
                     ShardServer.Settings(
                         shard: next, node: former.node, nodes: former.nodes, cluster: former.cluster, group: former.group,
-                        limits: former.limits, receivers: map.receivers(of: shard)))
+                        limits: former.limits, receivers: map.history.receivers(of: shard)))
             }
             anyRouter?.use(map, shards: shards.prefix(map.shards.count).map(\.server))
             simulation.count("map taken up")

@@ -6,7 +6,7 @@ import Sharding
 extension Simulation {
     /// Whether a replica has to hold what its group has chosen.
     func isMember(_ node: SimulatedNode, shard ordinal: Int) -> Bool {
-        !options.changesMembers && !options.isWholeNode || votes[ordinal].isVoter(node.acceptors[ordinal].voter)
+        !options.changesMembers && !options.isWholeNode || votes[ordinal].isVoter(node.acceptors[ordinal].voter) && !isRemoved(ordinal)
     }
 
     func changeMembers(ofShard ordinal: Int) {

@@ -1,30 +1,32 @@
 import Paxos
 import Sharding
 
-/// Records when the splits and the move of one map were at work, for the table of features that have met.
+/// Records when the splits, the merge and the move of one map were at work, for the table of features that have met.
 struct ChangeRecord {
     private unowned let whole: WholeNodeRun
     private var splits: [ShardDescription]
     private let move: ShardDescription?
+    private let merge: ShardDescription?
     /// By the shard's name.
     private var beganAt: [String: Instant] = [:]
 
-    init(_ whole: WholeNodeRun, splits: [Int], move: Int?) {
+    init(_ whole: WholeNodeRun, splits: [Int], move: Int?, merge: Int?) {
         let map = whole.plan.maps[whole.epoch]
         self.whole = whole
         self.splits = splits.compactMap { whole.simulation.group($0, in: map) }
         self.move = move.flatMap { whole.simulation.group($0, in: map) }
+        self.merge = merge.flatMap { whole.simulation.group($0, in: map) }
     }
 
     private var simulation: Simulation { whole.simulation }
 
     /// A node has accepted this command of `decree apply`. No key moves before the new shard has a leader.
     mutating func note(accepted words: [String]) {
-        guard let shard = (splits + [move].compactMap(\.self)).first(where: { words.contains($0.name) }),
-            words[0] == "MEMBERS" || words[0] == "SPLIT", simulation.leader(ofShard: simulation.ordinal(of: shard.id)) != nil
+        guard let shard = (splits + [move, merge].compactMap(\.self)).first(where: { words.contains($0.name) }),
+            ["MEMBERS", "SPLIT", "MERGE"].contains(words[0]), simulation.leader(ofShard: simulation.ordinal(of: shard.id)) != nil
         else { return }
         beganAt[shard.name] = beganAt[shard.name] ?? simulation.now
-        if words[0] == "SPLIT" { whole.movingFamilies.formUnion(whole.plan.families(in: shard.keys)) }
+        if words[0] != "MEMBERS" { whole.movingFamilies.formUnion(whole.plan.families(in: shard.keys)) }
     }
 
     /// The splits of all other shards have ended.
@@ -39,6 +41,11 @@ struct ChangeRecord {
     }
 
     func finish() {
+        if let merge {
+            add([.merge], merge)
+            whole.movingFamilies.subtract(whole.plan.families(in: merge.keys))
+            simulation.count("shards merged")
+        }
         guard let move else { return }
         add([.move], move)
         simulation.count("members changed")

@@ -3,11 +3,18 @@ import Sharding
 
 /// The maps that a cluster of whole nodes has one after the other, as its seed draws them.
 ///
-/// Keys come in families: those that begin with `a`, `b` and so on. In the last map, shard *n* begins with family *n*.
+/// Keys come in families: those that begin with `a`, `b` and so on. Shard *n* begins with family *n* when it is made.
+/// Shards beyond the families divide what merges have joined.
 struct ClusterPlan {
     enum Step {
         /// The shards of `splits` are new, and get their keys. One replica of the shard `move` goes to another node.
         case change(splits: [Int], move: Int?)
+        /// The shard `merged` gives its keys away. With `isNew` it gets them first, and so a boundary moves.
+        case merge(Int, isNew: Bool)
+        /// Merged shards lose their groups.
+        case removal
+        /// A new shard begins to get keys, and the next map calls that off. That takes two epochs, and ends the plan.
+        case callOff(Int)
         /// The cluster is backed up, and a new one is restored from the backup.
         case restore
     }
@@ -25,7 +32,15 @@ struct ClusterPlan {
         var members: [NodeID]
         var leader: NodeID?
         let source: Int?
+        var families: Range<Int>
+        var target: Int?
+        var isRemoved: Bool = false
+
+        var isOwner: Bool { target == nil && !isRemoved }
     }
+
+    /// Tests and planted bugs name lower seeds, so those draw no merges and no `PipelineWorkload`.
+    static let firstRecentSeed: UInt64 = 20_000
 
     private let base: ClusterDescription
     /// By ordinal; nil for those that do not exist yet.
@@ -48,14 +63,22 @@ struct ClusterPlan {
         let hasWitnesses = random.isTrue(perMille: 300) || options.forcesWitnesses
         witnesses = shards.map { _ in hasWitnesses && cluster.nodes.count > 2 ? random.pick(cluster.nodes).id : nil }
         self.random = random
-        draw()
+        var merging: SeededRandom = SeededRandom(seed: options.seed, .merges)
+        draw(joinCount: options.seed < Self.firstRecentSeed ? 0 : merging.pick([0, 0, 1, 2, 3, 4]))
     }
 
     var hasMoves: Bool { steps.contains { if case .change(_, _?) = $0 { true } else { false } } }
 
     /// Every group that exists at some time, as the first map that has it describes it. The map's own group comes last.
     var groups: ClusterDescription {
-        let first = shards.indices.compactMap { ordinal in maps.lazy.flatMap(\.shards).first { $0.id == Self.id(ordinal) } }
+        let first: [ShardDescription] = shards.indices.compactMap { ordinal in
+            guard let shard = maps.lazy.flatMap(\.shards).first(where: { $0.id == Self.id(ordinal) }) else { return nil }
+            guard maps.contains(where: { $0.history.hasMerges || !$0.removedShards.isEmpty }) else { return shard }
+            // The groups are sorted by their keys, and have to keep the order of their numbers.
+            return ShardDescription(
+                id: shard.id, name: shard.name, keys: KeyRange(lower: [UInt8(ordinal)], upper: [UInt8(ordinal + 1)], text: shard.keys.text),
+                preferredLeader: shard.preferredLeader, nodes: shard.nodes, source: shard.source, witnesses: shard.witnesses)
+        }
         let map = ShardDescription(
             id: ClusterDescription.mapID, name: ClusterDescription.mapName, keys: KeyRange(lower: [0xFF], upper: nil, text: "map"),
             preferredLeader: nil, nodes: base.map.nodes)
@@ -68,17 +91,21 @@ struct ClusterPlan {
 
     private static func id(_ ordinal: Int) -> ShardID { ShardID(name: "shard\(ordinal + 1)") }
 
-    private mutating func draw() {
-        add(0, source: nil)
-        if shards.count > 1, random.isTrue(perMille: 250) { add(1 + random.below(shards.count - 1), source: nil) }
+    private mutating func draw(joinCount: Int) {
+        add(0, source: nil, families: 0..<familyCount)
+        if shards.count > 1, random.isTrue(perMille: 250) {
+            let ordinal: Int = 1 + random.below(shards.count - 1)
+            add(ordinal, source: nil, families: cut(0, at: ordinal))
+        }
         maps = [currentMap]
         var missing = shards.indices.filter { shards[$0] == nil }
         // In ascending order, each shard is split off the one before it.
         if random.isTrue(perMille: 500) { missing.shuffle(using: &random) }
         var movesLeft = base.nodes.count > 3 ? random.pick([0, 1, 1, 2]) : 0
         var restoresLeft = random.isTrue(perMille: 200) ? 1 : 0
-        while missing.count + movesLeft + restoresLeft > 0 {
-            let choice = random.below(missing.count + movesLeft + restoresLeft)
+        var joinsLeft: Int = joinCount
+        while missing.count + movesLeft + restoresLeft + joinsLeft > 0 {
+            let choice = random.below(missing.count + movesLeft + restoresLeft + joinsLeft)
             if choice < missing.count {
                 let count = missing.count > 1 && random.isTrue(perMille: 300) ? 2 : 1
                 let moved = movesLeft > 0 && random.isTrue(perMille: 400) ? move() : nil
@@ -89,30 +116,93 @@ struct ClusterPlan {
             } else if choice < missing.count + movesLeft {
                 movesLeft -= 1
                 steps.append(.change(splits: [], move: move()))
-            } else {
+            } else if choice < missing.count + movesLeft + restoresLeft {
                 restoresLeft -= 1
                 steps.append(.restore)
+            } else if let step = join(keeping: missing) {
+                joinsLeft -= 1
+                steps.append(step)
+            } else if missing.isEmpty, innerFamilies.contains(1) {
+                steps.append(.change(splits: [splitAgain(at: 1)], move: nil))
+            } else {
+                continue
             }
             maps.append(currentMap)
         }
+        guard joinCount > 0, random.isTrue(perMille: 400), let family = innerFamilies.randomElement(using: &random) else { return }
+        let source: Int = owner(of: family)
+        let ordinal: Int = splitAgain(at: family)
+        maps.append(currentMap)
+        let families: Range<Int> = (shards[source]?.families.lowerBound ?? 0)..<(shards[ordinal]?.families.upperBound ?? 0)
+        shards[source]?.families = families
+        shards[ordinal]?.isRemoved = true
+        maps.append(currentMap)
+        steps.append(.callOff(ordinal))
     }
 
-    private mutating func add(_ ordinal: Int, source: Int?) {
+    /// Draws a step that merges, or that follows a merge. Nil if none is possible. The families `keeping` have yet to get their own shards.
+    private mutating func join(keeping: [Int]) -> Step? {
+        let merged: [Int] = shards.indices.filter { shards[$0]?.target != nil && shards[$0]?.isRemoved == false }
+        if !merged.isEmpty, random.isTrue(perMille: 400) {
+            for ordinal in merged { shards[ordinal]?.isRemoved = true }
+            return .removal
+        }
+        let inner: [Int] = innerFamilies.filter { !keeping.contains($0) }
+        if let family = inner.randomElement(using: &random), random.isTrue(perMille: 500) {
+            let ordinal: Int = splitAgain(at: family)
+            return random.isTrue(perMille: 600) && merge(ordinal) ? .merge(ordinal, isNew: true) : .change(splits: [ordinal], move: nil)
+        }
+        let ordinal: Int = owner(of: random.below(familyCount - 1))
+        return merge(ordinal) ? .merge(ordinal, isNew: false) : nil
+    }
+
+    private func owner(of family: Int) -> Int { shards.firstIndex { $0?.isOwner == true && $0?.families.contains(family) == true } ?? 0 }
+
+    /// Those with which no shard begins.
+    private var innerFamilies: [Int] { (1..<familyCount).filter { owner(of: $0) == owner(of: $0 - 1) } }
+
+    /// Takes the keys from `family` on away from a shard, and returns them.
+    private mutating func cut(_ ordinal: Int, at family: Int) -> Range<Int> {
+        let whole: Range<Int> = shards[ordinal]?.families ?? 0..<familyCount
+        shards[ordinal]?.families = whole.lowerBound..<family
+        return family..<whole.upperBound
+    }
+
+    /// Returns the new shard.
+    private mutating func splitAgain(at family: Int) -> Int {
+        shards.append(nil)
+        witnesses.append(witnesses[0])
+        let source: Int = owner(of: family)
+        add(shards.count - 1, source: source, families: cut(source, at: family))
+        return shards.count - 1
+    }
+
+    /// Returns false for the last shard.
+    private mutating func merge(_ ordinal: Int) -> Bool {
+        guard let families = shards[ordinal]?.families, families.upperBound < familyCount else { return false }
+        let target: Int = owner(of: families.upperBound)
+        let joined: Range<Int> = families.lowerBound..<(shards[target]?.families.upperBound ?? familyCount)
+        shards[ordinal]?.target = target
+        shards[target]?.families = joined
+        return true
+    }
+
+    private mutating func add(_ ordinal: Int, source: Int?, families: Range<Int>) {
         let members = base.nodes.map(\.id).shuffled(using: &random).prefix(3).sorted()
         let leader = random.pick(members)
         let isPreferred = random.isTrue(perMille: 500) && leader != witnesses[ordinal]
-        shards[ordinal] = Shard(members: members, leader: isPreferred ? leader : nil, source: source)
+        shards[ordinal] = Shard(members: members, leader: isPreferred ? leader : nil, source: source, families: families)
     }
 
     /// Each new shard names the one that has its keys now.
     private mutating func split(_ ordinals: [Int]) {
-        let sources = ordinals.map { ordinal in shards[..<ordinal].lastIndex { $0 != nil } }
-        for (ordinal, source) in zip(ordinals, sources) { add(ordinal, source: source) }
+        let sources: [Int] = ordinals.map(owner)
+        for (ordinal, source) in zip(ordinals, sources) { add(ordinal, source: source, families: cut(owner(of: ordinal), at: ordinal)) }
     }
 
     /// Returns the shard.
     private mutating func move() -> Int? {
-        let ordinal = random.pick(shards.indices.filter { shards[$0] != nil })
+        let ordinal = random.pick(shards.indices.filter { shards[$0]?.isRemoved == false })
         guard var shard = shards[ordinal] else { return nil }
         let (leaving, coming) = (random.pick(shard.members), random.pick(base.nodes.map(\.id).filter { !shard.members.contains($0) }))
         shard.members = (shard.members.filter { $0 != leaving } + [coming]).sorted()
@@ -124,13 +214,14 @@ struct ClusterPlan {
     private var currentMap: ClusterDescription {
         let descriptions = shards.indices.compactMap { ordinal -> ShardDescription? in
             guard let shard = shards[ordinal] else { return nil }
-            let lower = ordinal == 0 ? "" : Self.letter(ordinal)
-            let upper = shards[(ordinal + 1)...].firstIndex { $0 != nil }.map(Self.letter)
+            let lower: String = shard.families.lowerBound == 0 ? "" : Self.letter(shard.families.lowerBound)
+            let upper: String? = shard.families.upperBound == familyCount ? nil : Self.letter(shard.families.upperBound)
             let text = lower.isEmpty && upper == nil ? "*" : "\(lower)..\(upper ?? "")"
             return ShardDescription(
                 id: Self.id(ordinal), name: "shard\(ordinal + 1)",
                 keys: KeyRange(lower: Array(lower.utf8), upper: upper.map { Array($0.utf8) }, text: text), preferredLeader: shard.leader,
-                nodes: shard.members, source: shard.source.map(Self.id), witnesses: shard.members.filter { $0 == witnesses[ordinal] })
+                nodes: shard.members, source: shard.source.map(Self.id), witnesses: shard.members.filter { $0 == witnesses[ordinal] },
+                target: shard.target.map(Self.id), isRemoved: shard.isRemoved)
         }
         return ClusterDescription(name: base.name, nodes: base.nodes, shards: descriptions, settings: base.settings)
     }
@@ -141,6 +232,13 @@ extension Simulation {
     func ordinal(of id: ShardID) -> Int {
         guard let ordinal = cluster.shards.firstIndex(where: { $0.id == id }) else { preconditionFailure("the plan has every group") }
         return ordinal
+    }
+
+    /// Whether the newest map has removed the group.
+    func isRemoved(_ ordinal: Int) -> Bool { whole.map { isRemoved(ordinal, in: $0.plan.maps[$0.epoch]) } ?? false }
+
+    func isRemoved(_ ordinal: Int, in map: ClusterDescription) -> Bool {
+        map.removedShards.contains { $0.id == cluster.shards[ordinal].id }
     }
 
     /// The group as one map describes it; nil if that map does not have it.

@@ -8,7 +8,7 @@ enum Feature: Int, CaseIterable {
     // Of the node that takes a request.
     case staleMap, witness, noReplica, olderLevel, restored
     // Of what happens to a shard meanwhile.
-    case split, secondSplit, move, snapshot, crash, networkFault, diskFault, clockFault
+    case split, secondSplit, merge, move, snapshot, crash, networkFault, diskFault, clockFault
 
     /// The features that a command has by its name.
     static func of(_ command: [String]) -> [Feature] {

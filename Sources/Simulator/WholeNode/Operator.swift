@@ -29,9 +29,15 @@ final class Operator {
     func run() throws {
         try program.sleep(milliseconds: 500...1_500)
         for step in whole.plan.steps {
+            if case .removal = step { try insist("merged shards can't be removed") { removals.obstacle(try status()) == nil } }
             try writeNextMap()
             switch step {
             case .change(let splits, let move): try apply(splits: splits, move: move)
+            case .merge(let ordinal, let isNew): try apply(splits: isNew ? [ordinal] : [], merge: ordinal)
+            case .removal:
+                try apply()
+                simulation.count("shards removed")
+            case .callOff(let ordinal): try callOff(ordinal)
             case .restore: try ClusterRestore(admin: self, program: program).run()
             }
             try program.sleep(milliseconds: 0...600)
@@ -80,9 +86,28 @@ final class Operator {
 
     // MARK: Splits and moves
 
-    private func apply(splits: [Int], move: Int?) throws {
+    /// What the next map removes.
+    private var removals: ShardRemovals { ShardRemovals(from: map, to: whole.plan.maps[whole.epoch + 1]) }
+
+    /// The split may be quicker. Then it is finished, and the last map is never written.
+    private func callOff(_ ordinal: Int) throws {
+        try apply(splits: [ordinal], until: program.now + program.random.milliseconds(0...1_500))
+        var refusal: QueryError?
+        try insist("the split can't be called off (\(refusal?.description ?? ""))") {
+            let status: ClusterStatus = try status()
+            refusal = try asking { removals.callOffSplits(status, ask: $0)?.error }
+            return refusal?.description.contains("has its keys already") ?? true
+        }
+        guard refusal == nil else { return try apply(splits: [ordinal]) }
+        try writeNextMap()
+        try apply()
+        whole.movingFamilies = []
+        simulation.count("split called off")
+    }
+
+    private func apply(splits: [Int] = [], move: Int? = nil, merge: Int? = nil, until end: Instant = .distantFuture) throws {
         // An interrupted `decree apply` leaves a map whose changes have not begun.
-        if program.random.isTrue(perMille: 500) { try program.sleep(milliseconds: 300...2_000) }
+        if end == .distantFuture, program.random.isTrue(perMille: 500) { try program.sleep(milliseconds: 300...2_000) }
         let leaving = move.map(leavingNodes) ?? []
         // A script may still be running on a former leader when its replica is removed.
         let stalled = program.random.isTrue(perMille: 700) ? leaving.compactMap { $0.life?.host?.front.scriptThread } : []
@@ -93,10 +118,9 @@ final class Operator {
             lastLine = line
             simulation.note("decree apply says: \(line)")
         }
-        var record = ChangeRecord(whole, splits: splits, move: move)
-        try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty ? .zero : whole.furtherSplitTime) {
-            let status = try ClusterStatus.gather(map) { node, _ in try self.status(of: simulation.node(node.id)) }.withMap
-            let isDone = try advance(&changes, status, &record)
+        var record = ChangeRecord(whole, splits: splits, move: move, merge: merge)
+        try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty && merge == nil ? .zero : whole.furtherSplitTime) {
+            let isDone = try program.now >= end || advance(&changes, try status(), &record)
             // It does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
             return isDone && move.map { ordinal in leaving.allSatisfy { $0.life?.host?.hasReplica(ordinal) == false } } ?? true
         }
@@ -107,12 +131,18 @@ final class Operator {
     /// Returns true if there was nothing left to do.
     private func advance(_ changes: inout ShardChanges, _ status: ClusterStatus, _ record: inout ChangeRecord) throws -> Bool {
         record.note(splitting: changes.keyMoves(status).map(\.shard))
+        let second: Int = Int(program.now.nanoseconds / 1_000_000_000)
+        return try asking(onSuccess: { record.note(accepted: $0) }) { changes.advance(status, at: second, ask: $0) } == nil
+    }
+
+    /// Lends production code a way to the nodes. That code does not throw, so the end of the run is thrown afterwards.
+    private func asking<Value>(onSuccess: ([String]) -> Void = { _ in }, _ body: (ShardChanges.Ask) -> Value) throws -> Value {
         var ended: (any Error)?
-        let round = changes.advance(status, at: Int(program.now.nanoseconds / 1_000_000_000)) { name, words, _ in
+        let value: Value = body { name, words, _ in
             guard ended == nil, let node = map.node(named: name) else { return .failure(QueryError("nothing was sent")) }
             do {
                 let result = try ask(simulation.node(node.id), words)
-                if case .success = result { record.note(accepted: words) }
+                if case .success = result { onSuccess(words) }
                 return result
             } catch {
                 ended = error
@@ -120,7 +150,11 @@ final class Operator {
             }
         }
         if let ended { throw ended }
-        return round == nil
+        return value
+    }
+
+    private func status() throws -> ClusterStatus {
+        try ClusterStatus.gather(map) { node, _ in try self.status(of: simulation.node(node.id)) }.withMap
     }
 
     private func leavingNodes(_ ordinal: Int) -> [SimulatedNode] {

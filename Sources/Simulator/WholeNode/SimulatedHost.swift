@@ -36,7 +36,8 @@ final class SimulatedHost {
 
     /// A node opens the replicas that its map gives it, and those that it had before.
     func hasReplica(_ ordinal: Int) -> Bool {
-        isAssignedHere(ordinal) || !node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty
+        isAssignedHere(ordinal)
+            || !simulation.isRemoved(ordinal, in: map) && !node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty
     }
 
     private func isAssignedHere(_ ordinal: Int) -> Bool {
@@ -75,7 +76,7 @@ final class SimulatedHost {
     }
 
     func procedurePort(_ settings: ShardServer.Settings) -> any ProcedurePort {
-        front.engine.port(for: [settings.shard] + settings.receivers, on: front.loop)
+        front.engine.port(for: settings.possibleKeys, on: front.loop)
     }
 
     func release() {
@@ -160,6 +161,16 @@ extension SimulatedHost: NodeHost {
         guard let report = life.shards[ordinal].openServer?.report else { return completion(.done) }
         guard report.isDispensable, retiring.insert(ordinal).inserted else { return completion(.refused("BUSY the replica is needed")) }
         route(ordinal)
+        retire(ordinal, until: simulation.now + map.settings.requestTimeout, completion)
+    }
+
+    func removeReplica(ofRemoved shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void) {
+        let ordinal: Int = simulation.ordinal(of: shard.id)
+        guard life.shards[ordinal].openServer != nil else {
+            node.removeReplica(ordinal)
+            return completion(.done)
+        }
+        guard retiring.insert(ordinal).inserted else { return completion(.refused("BUSY the replica is being removed")) }
         retire(ordinal, until: simulation.now + map.settings.requestTimeout, completion)
     }
 

@@ -137,7 +137,7 @@ final class WholeNodeRun {
         if simulation.formerLevel == nil || isLevelRaised { return true }
         isLevelRaised =
             simulation.cluster.shards.indices.allSatisfy { ordinal in
-                simulation.votes[ordinal].configurations.isEmpty
+                simulation.votes[ordinal].configurations.isEmpty || simulation.isRemoved(ordinal)
                     || simulation.leader(ofShard: ordinal)?.life?.shards[ordinal].server.report.level == .newest
             } && simulation.nodes.allSatisfy(\.isUpgraded)
         return isLevelRaised

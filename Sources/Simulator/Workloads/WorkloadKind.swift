@@ -46,7 +46,7 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens
+    case spans, tokens, pipelines
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
@@ -54,11 +54,13 @@ enum WorkloadKind: String, CaseIterable {
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
         let weighted: [WorkloadKind] =
-            [.appends, .jobs, .jobs, .spans, .spans, .tokens] + allCases.filter { $0 != .values && $0 != .sizes && $0 != .bulk }
+            [.appends, .jobs, .jobs, .spans, .spans, .tokens]
+            + allCases.filter { $0 != .values && $0 != .sizes && $0 != .bulk && $0 != .pipelines }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let kinds =
             [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
             + (run.simulation.limits.shard.stepWorkMax < 1000 ? [.bulk] : [])
+            + (run.simulation.options.seed >= ClusterPlan.firstRecentSeed && random.isTrue(perMille: 300) ? [.pipelines] : [])
         let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
@@ -88,6 +90,7 @@ enum WorkloadKind: String, CaseIterable {
         case .bulk: BulkWorkload(space, variant: variant)
         case .spans: SpanningWorkload(space, variant: variant)
         case .tokens: TokenWorkload(space, variant: variant)
+        case .pipelines: PipelineWorkload(space, variant: variant)
         }
     }
 }

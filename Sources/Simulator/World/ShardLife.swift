@@ -69,12 +69,15 @@ final class ShardLife {
         var group = simulation.limits.group
         group.supportedLevel = node.supportedLevel
         let map = simulation.map(at: node.id)
-        let shard = simulation.options.isWholeNode ? simulation.group(ordinal, in: map) ?? description : description
+        let shard =
+            simulation.options.isWholeNode
+            ? simulation.group(ordinal, in: map) ?? map.removedShards.first { $0.id == description.id } ?? description : description
         let hasRange = simulation.options.movesKeys || simulation.options.isWholeNode && shard.id != ClusterDescription.mapID
-        let firstRange = hasRange ? (simulation.options.isWholeNode ? map : simulation.cluster).firstRange(of: shard) : nil
+        let firstRange = hasRange ? (simulation.options.isWholeNode ? map : simulation.cluster).history.firstRange(of: shard) : nil
         return ShardServer.Settings(
             shard: shard, node: node.id, nodes: simulation.cluster.nodes.map(\.id), cluster: simulation.cluster.settings, group: group,
-            limits: simulation.limits.shard, receivers: map.receivers(of: shard), firstRange: firstRange)
+            limits: simulation.limits.shard, receivers: map.history.receivers(of: shard), target: map.history.target(of: shard),
+            firstRange: firstRange)
     }
 
     func open(_ medium: StorageMedium, _ handlers: StorageHandlers) throws(StorageError) {

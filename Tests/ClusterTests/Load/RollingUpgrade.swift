@@ -85,7 +85,21 @@ struct RollingUpgrade {
         try upgrade(nodes[4])
         try wait("not every shard has the new level") { levels(at: nodes) == [Self.newLevel] }
         try cluster.apply(shards: Self.shards)
+        try expectTransactionsAcrossShards()
         try expectEqualTables(of: Self.fillers.keys.sorted())
+    }
+
+    private func expectTransactionsAcrossShards() throws {
+        let keys = ["a:both", "a:w:both", "b:both", "b:q:both", "b:u:both"]
+        for (index, node) in cluster.nodes.enumerated() {
+            let written = try RESPClient.ask(node.client, ["MSET"] + keys.flatMap { [$0, node.name] })
+            let copy = ["EVAL", "return redis.call('APPEND', KEYS[1], redis.call('GET', KEYS[5]))", "5"] + keys
+            let (length, other) = (try RESPClient.ask(node.client, copy), cluster.nodes[(index + 1) % cluster.nodes.count])
+            let expected = Reply.array(([node.name + node.name] + keys.dropFirst().map { _ in node.name }).map { .bulk(Array($0.utf8)) })
+            let found = try RESPClient.ask(other.client, ["MGET"] + keys)
+            cluster.expect(
+                written == .ok && found == expected, "across shards at \(node.name): \(written.shown), \(length.shown), \(found.shown)")
+        }
     }
 
     private func expectOldLevelAndEqualTables() throws {

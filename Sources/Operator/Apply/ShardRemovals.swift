@@ -1,0 +1,56 @@
+import ClusterFile
+package import Node
+import RESP
+package import Sharding
+
+/// The shards that a cluster file marks as removed, and the running nodes still have. The map may lose a shard only once no keys can be there.
+package struct ShardRemovals {
+    private let running: ClusterDescription
+    private let shards: [ShardDescription]
+
+    package init(from running: ClusterDescription, to next: ClusterDescription) {
+        self.running = running
+        shards = next.removedShards.filter { shard in !running.removedShards.contains { $0.id == shard.id } }
+    }
+
+    var plan: [String] {
+        shards.map {
+            "\($0.name): " + ($0.isCalledOff ? "its split is called off, and its replicas are deleted" : "its replicas are deleted")
+        }
+    }
+
+    /// Why a merged shard can't be removed yet. Nil if all can.
+    package func obstacle(_ status: ClusterStatus) -> String? {
+        for shard in shards where !shard.isCalledOff {
+            let advice: String = "run decree apply without its removed: first"
+            guard let known = running.shards.first(where: { $0.id == shard.id }), known.target == shard.target else {
+                return "\(shard.name) has not been merged yet: \(advice)"
+            }
+            let receivers: [ShardDescription] = [known] + running.history.receivers(of: known)
+            let splits: [KeyMove] = receivers.compactMap { KeyMove(splitOff: $0, of: running, status) }
+            guard let move = splits.first ?? KeyMove(merging: known, of: running, status) else { continue }
+            return move.leader == nil
+                ? "\(move.source) has no leader to say that its keys have moved: look with decree status"
+                : "keys have yet to move from \(move.source) to \(move.receiver): \(advice)"
+        }
+        return nil
+    }
+
+    /// Has the sources of new shards keep their keys. Returns the first refusal, and nil once all have agreed.
+    package func callOffSplits(_ status: ClusterStatus, ask: ShardChanges.Ask) -> (shard: String, error: QueryError)? {
+        // A shard that never gets its keys passes none on.
+        for shard in shards where shard.isCalledOff && running.history[shard.id] != nil {
+            guard let source = shard.source.flatMap({ running.history[$0] }),
+                !shards.contains(where: { $0.id == source.id && $0.isCalledOff })
+            else { continue }
+            guard !source.isRemoved else {
+                return (shard.name, QueryError("ERR it has its keys already: merge it instead", isAnswer: true))
+            }
+            guard let leader = status.leader(of: source.name) else { return (shard.name, QueryError("\(source.name) has no leader")) }
+            if case .failure(let error) = ask(leader, ["CALLOFF", shard.name], Self.timeoutSeconds) { return (shard.name, error) }
+        }
+        return nil
+    }
+
+    private static let timeoutSeconds: Int = 10
+}

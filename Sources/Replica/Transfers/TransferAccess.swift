@@ -1,0 +1,32 @@
+package import Commands
+package import ShardState
+
+/// How a `KeySender` reaches both shards.
+package struct TransferAccess {
+    package typealias Completion = (ServiceReply) -> Void
+
+    /// The number of the sender's own shard, if all its keys go to a shard that has others.
+    private let mergedShard: UInt32?
+    private let own: (Mutation, @escaping Completion) -> Void
+    /// Reads this node's own table.
+    let read: (Query, @escaping Completion) -> Void
+    private let receiver: (Command, @escaping Completion) -> Void
+    /// The group's time; 0 if it is not known.
+    let time: () -> UInt64
+
+    package init(
+        mergedShard: UInt32? = nil, write: @escaping (Mutation, @escaping Completion) -> Void,
+        read: @escaping (Query, @escaping Completion) -> Void, receiver: @escaping (Command, @escaping Completion) -> Void,
+        time: @escaping () -> UInt64 = { 0 }
+    ) {
+        (self.mergedShard, own, self.read, self.receiver, self.time) = (mergedShard, write, read, receiver, time)
+    }
+
+    var isMerge: Bool { mergedShard != nil }
+
+    func write(_ step: TransferCommand, completion: @escaping Completion) { own(mutation(step), completion) }
+
+    func writeToReceiver(_ step: TransferCommand, completion: @escaping Completion) { receiver(.mutation(mutation(step)), completion) }
+
+    private func mutation(_ step: TransferCommand) -> Mutation { .transfer(mergedShard.map { .merge(of: $0, step) } ?? step) }
+}

@@ -1,0 +1,123 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Sharding
+
+/// The executors by which a router reaches keys, under one map after the other.
+///
+/// A shard has one *lane*, with the shard's ordinal. A shard into which others are merged has further ones, since its keys may still be in
+/// several shards. Each is used until its keys are known to have arrived.
+final class KeyRoutes {
+    struct Route {
+        let keys: KeyRange
+        let holders: [ShardID]
+        /// Nil if commands can go straight to the only holder.
+        let arriving: ArrivingShard?
+        fileprivate var lane: Int = 0
+    }
+
+    /// Ascending.
+    private(set) var routes: [Route] = []
+    private(set) var lanes: [any CommandExecutor] = []
+    /// By ordinal: the shard's routes, if it has several. The last one has the shard's own lane.
+    private var mergedRoutes: [ArraySlice<Route>] = []
+    /// The shards themselves, even if other shards still serve their keys.
+    private(set) var shards: [ShardID: any CommandExecutor] = [:]
+    private let clock: RouterClock
+
+    init(clock: RouterClock) { self.clock = clock }
+
+    /// Commands in flight keep their order. One waits at most `timeMax` for a hand-over.
+    func use(_ cluster: ClusterDescription, executors: [any CommandExecutor], timeMax: TimeSpan) {
+        for (shard, executor) in zip(cluster.shards, executors) where shards[shard.id] == nil { shards[shard.id] = executor }
+        for shard in cluster.removedShards { shards[shard.id] = RemovedShard() }
+        var earlier: ArraySlice<Route> = routes[...]
+        routes = cluster.history.routes.map { stretch in
+            earlier = earlier.drop { $0.keys.ends(before: stretch.keys.lower) }
+            return route(stretch, after: earlier.prefix { $0.keys.overlaps(stretch.keys) }, cluster, timeMax)
+        }
+        lanes = cluster.shards.map { known($0.id) }
+        mergedRoutes = lanes.map { _ in [] }
+        let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].holders.last }
+        for (ordinal, shard) in cluster.shards.enumerated() {
+            guard let own = byOwner[shard.id], let last = own.last else { continue }
+            routes[last].lane = ordinal
+            if let arriving = routes[last].arriving { lanes[ordinal] = arriving }
+            for index in own.dropLast() {
+                routes[index].lane = lanes.count
+                lanes.append(routes[index].arriving ?? known(shard.id))
+            }
+            if own.count > 1 { mergedRoutes[ordinal] = routes[own[0]...last] }
+        }
+    }
+
+    private func route(
+        _ stretch: ShardHistory.Stretch, after earlier: ArraySlice<Route>, _ cluster: ClusterDescription, _ timeMax: TimeSpan
+    )
+        -> Route
+    {
+        if earlier.count == 1, let same = earlier.first, same.holders == stretch.holders, same.keys.lower == stretch.keys.lower {
+            return Route(keys: stretch.keys, holders: same.holders, arriving: same.arriving)
+        }
+        let busy: [ArrivingShard] = earlier.compactMap(\.arriving).filter { !$0.isIdle }
+        guard stretch.holders.count > 1 || !busy.isEmpty else { return Route(keys: stretch.keys, holders: stretch.holders, arriving: nil) }
+        let lineage: [ShardID] = stretch.holders.reversed()
+        let arriving: ArrivingShard = ArrivingShard(
+            firstKey: stretch.keys.lower, lineage: lineage.map { cluster.history[$0]?.name ?? "" },
+            holders: lineage.map { id in { [unowned self] in known(id) } }, earlier: busy, timeMax: timeMax, clock: clock)
+        return Route(keys: stretch.keys, holders: stretch.holders, arriving: arriving)
+    }
+
+    func known(_ id: ShardID) -> any CommandExecutor {
+        guard let executor = shards[id] else { fatalError("invariant violated: a router keeps its shards") }
+        return executor
+    }
+
+    /// Commands from now on go to this executor.
+    func use(_ executor: any CommandExecutor, for id: ShardID, at ordinal: Int) {
+        shards[id] = executor
+        if !(lanes[ordinal] is ArrivingShard) { lanes[ordinal] = executor }
+        for route in mergedRoutes[ordinal] where route.arriving == nil { lanes[route.lane] = executor }
+    }
+
+    /// `ordinal` is that of the key's owner.
+    func lane(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
+        guard let last = mergedRoutes[ordinal].last, let route = mergedRoutes[ordinal].first(where: { $0.keys.contains(key) }) else {
+            return ordinal
+        }
+        let haveJoined: Bool = route.arriving?.isDirect(isLocal: isLocal) != false && last.arriving?.isDirect(isLocal: isLocal) != false
+        return haveJoined ? ordinal : route.lane
+    }
+
+    /// Calls `completion` with nil once this node's own replicas serve all keys that are merged into the shard, or with why they don't.
+    func locateMergedKeys(of ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
+        let moving: [ArrivingShard] = mergedRoutes[ordinal].dropLast().compactMap(\.arriving).filter { !$0.isDirect(isLocal: true) }
+        gather(moving.count) { index, done in
+            moving[index].locate(isLocal: true, completion: done)
+        } then: { replies in
+            completion(replies.first { if case .failed = $0 { true } else { false } })
+        }
+    }
+}
+
+/// Stands in for a shard that has no group any more. It had no keys and no parts of transactions left by then.
+private final class RemovedShard: CommandExecutor {
+    var featureLevel: UInt16 { 0 }
+    var hasTable: Bool { false }
+
+    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        switch command {
+        case .mutation(.twoPhase(let step)) where !step.takesLocks: completion(.outcome(.done))
+        case .query(.transfers): completion(.failed(.unavailable("the shard has been removed: nothing happened")))
+        default: completion(.keysElsewhere)
+        }
+    }
+
+    func answerAtOnce(_ command: Command) -> Outcome? { nil }
+    func reportChanges(_ isWanted: Bool) {}
+    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+        completion(.error("the shard has been removed"))
+    }
+}

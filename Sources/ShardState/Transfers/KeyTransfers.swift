@@ -1,0 +1,112 @@
+import Commands
+import Rows
+
+/// All transfers of a shard's keys. They are replicated state beside its rows.
+///
+/// No key comes back to a shard that it has left. So a shard serves the keys that have arrived and have not left, in whatever order.
+package struct KeyTransfers: Hashable, Sendable {
+    /// Ascending by link.
+    package let all: [KeyTransfer]
+    /// Most shards of small clusters need not look at a command's keys.
+    let servesAll: Bool
+
+    package init(_ all: [KeyTransfer] = []) {
+        self.all = all.sorted { $0.link < $1.link }
+        servesAll = all.allSatisfy { $0.hasArrived && $0.keys == .all }
+    }
+
+    /// The shard's first keys come from another shard, which still serves them.
+    var isArriving: Bool { incoming.map { $0.stage < .handedOver } ?? false }
+
+    /// Whether this attempt may still write into the shard.
+    func isCopying(_ attempt: UInt64, _ link: KeyTransfer.Link = .first) -> Bool {
+        self[link]?.attempt == attempt && self[link]?.stage == .copying
+    }
+
+    /// The shard's first range. Nil below feature level 3, unless a split has brought keys here.
+    package var incoming: KeyTransfer? { all.first.flatMap { $0.link == .first ? $0 : nil } }
+
+    /// The transfer of all keys that the shard has left.
+    package var merge: KeyTransfer? { all.first { if case .mergeInto = $0.link { true } else { false } } }
+
+    package internal(set) subscript(link: KeyTransfer.Link) -> KeyTransfer? {
+        get { all.first { $0.link == link } }
+        set { self = KeyTransfers(all.filter { $0.link != link } + (newValue.map { [$0] } ?? [])) }
+    }
+
+    package func serves(_ key: [UInt8]) -> Bool { hasReceived(key) && !all.contains { $0.hasLeft && $0.keys.contains(key) } }
+
+    private func hasReceived(_ key: [UInt8]) -> Bool { all.first?.link != .first || arrival(of: key) != nil }
+
+    private func arrival(of key: [UInt8]) -> KeyTransfer? { all.last { $0.hasArrived && $0.keys.contains(key) } }
+
+    /// Whether all of these keys have come here, even if they have left since.
+    package func hasReceived(_ keys: KeyBounds) -> Bool {
+        receivedRanges.reduce([keys]) { missing, range in missing.flatMap { $0.subtracting(range) } }.isEmpty
+    }
+
+    private var receivedRanges: [KeyBounds] {
+        incoming == nil ? [.all] : all.filter(\.hasArrived).map(\.keys).sorted { $0.lower.precedes($1.lower) }
+    }
+
+    /// Whether the shard still has all of these keys that it has ever served.
+    func serves(_ ranges: [KeyBounds]) -> Bool {
+        ranges.isEmpty || !isArriving && !all.contains { $0.hasLeft && ranges.contains(where: $0.keys.overlaps) }
+    }
+
+    /// The same as ranges, ascending.
+    package var servedRanges: [KeyBounds] {
+        all.filter(\.hasLeft).reduce(receivedRanges) { ranges, transfer in ranges.flatMap { $0.subtracting(transfer.keys) } }
+    }
+
+    /// Whether a scan meets the key here. It comes to the other shard later, which shows its keys once it serves them.
+    func shows(_ key: [UInt8]) -> Bool {
+        hasReceived(key) && !all.contains { $0.hasLeft && $0.stage >= .handedOver && $0.keys.contains(key) }
+    }
+
+    /// How many keys the shard counts, of the `rowCount` that a database has here. Rows that wait to be deleted may count too.
+    func size(of database: Database, rowCount: UInt64) -> Int64 {
+        guard !isArriving, merge?.stage ?? .copying < .handedOver else { return 0 }
+        return all.reduce(Int64(clamping: rowCount)) { size, transfer in
+            guard transfer.stage == .copying else { return size }
+            return max(size - Int64(clamping: transfer.copy.sizes.dropFirst(Int(database.number)).first ?? 0), 0)
+        }
+    }
+
+    func serves(_ command: Command) -> Bool {
+        if case .mutation(let mutation) = command, mutation.isFlush, !allowsFlush { return false }
+        return switch command.keys {
+        case .none: true
+        case .one(let key): serves(key)
+        case .several(let keys): keys.allSatisfy(serves)
+        }
+    }
+
+    /// Whatever is handed over must not change until the other shard has it.
+    private var allowsFlush: Bool { !isArriving && !all.contains { $0.stage == .handingOver } }
+
+    /// Whether a merge is copying rows to this shard.
+    var isMerging: Bool { all.contains(where: Self.isMergedCopy) }
+
+    /// A flush deletes the copied rows with the shard's own, so their attempts must not open.
+    mutating func callOffMergedCopies() {
+        for transfer in all where Self.isMergedCopy(transfer) { self[transfer.link]?.stage = .calledOff }
+    }
+
+    private static func isMergedCopy(_ transfer: KeyTransfer) -> Bool {
+        if case .mergeFrom = transfer.link { transfer.stage == .copying } else { false }
+    }
+
+    /// The slot by which `WATCH` knows the last change of a key, so that no two changes have the same, though the key's shards count their slots apart.
+    /// A row that has moved keeps what its former shard said, as a negative number.
+    func modifiedSlot(of key: [UInt8], _ state: KeyState) -> UInt64 {
+        let slot: UInt64 = state.modifiedSlot
+        return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((arrival(of: key) ?? incoming)?.slotsBefore ?? 0)
+    }
+
+    /// As many slots as any shard had used whose keys have come here.
+    var slotsBefore: UInt64 { all.reduce(0) { max($0, $1.slotsBefore) } }
+
+    /// What the row of a key gets that has moved here. Without a slot of its former shard it counts as changed.
+    static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
+}

@@ -1,0 +1,136 @@
+package import Paxos
+
+/// The splits (`from:`) and merges (`into:`) that have made a cluster's shards (docs/protocol.md, "Moving keys").
+///
+/// Keys only move to shards that come later in one order. So no key comes back to a shard, and a scan in that order misses none.
+package struct ShardHistory: Hashable, Sendable {
+    /// Neighbouring keys that take the same way.
+    package struct Stretch: Hashable, Sendable {
+        package var keys: KeyRange
+        /// From the shard that has had the keys first to the one that owns them.
+        package var holders: [ShardID]
+    }
+
+    /// In their order, with those that are removed after a merge.
+    let shards: [ShardDescription]
+    private let ordinals: [ShardID: Int]
+    /// For each shard into which others are merged: where its own keys have begun.
+    private let firstKeys: [ShardID: [UInt8]]
+
+    init(_ ordered: [ShardDescription]) {
+        shards = ordered.filter { !$0.isCalledOff }
+        ordinals = Dictionary(zip(shards.map(\.id), shards.indices)) { $1 }
+        firstKeys = Dictionary(shards.compactMap { shard in shard.target.map { ($0, shard.keys.upper ?? []) } }) {
+            $0.lexicographicallyPrecedes($1) ? $1 : $0
+        }
+    }
+
+    /// Ascending by range, but each merged shard before its target. Shards whose targets do not exist, or form a circle, come last.
+    static func ordered(_ all: [ShardDescription]) -> [ShardDescription] {
+        let ascending: [ShardDescription] = all.sorted { $0.keys.lower.lexicographicallyPrecedes($1.keys.lower) }
+        guard all.contains(where: { $0.target != nil }) else { return ascending }
+        var byTarget: [ShardID?: [ShardDescription]] = Dictionary(grouping: ascending, by: \.target)
+        var (stack, reversed): ([ShardDescription], [ShardDescription]) = (byTarget.removeValue(forKey: nil) ?? [], [])
+        while let last = stack.popLast() {
+            reversed.append(last)
+            stack += byTarget.removeValue(forKey: last.id) ?? []
+        }
+        return reversed.reversed() + ascending.filter { byTarget[$0.target] != nil }
+    }
+
+    package subscript(id: ShardID) -> ShardDescription? { ordinals[id].map { shards[$0] } }
+
+    func precedes(_ shard: ShardDescription, _ other: ShardDescription) -> Bool { ordinals[shard.id] ?? 0 < ordinals[other.id] ?? 0 }
+
+    package var hasMerges: Bool { !firstKeys.isEmpty }
+
+    package func isTarget(_ shard: ShardDescription) -> Bool { firstKeys[shard.id] != nil }
+
+    /// The shard, and all that are split off it, directly or not. Each comes after its source.
+    package func family(of shard: ShardDescription) -> [ShardDescription] {
+        var (family, ids) = ([shard], Set([shard.id]))
+        for other in shards where other.source.map(ids.contains) ?? false {
+            family.append(other)
+            ids.insert(other.id)
+        }
+        return family
+    }
+
+    /// The keys that a shard has before any split or merge.
+    package func firstRange(of shard: ShardDescription) -> KeyRange {
+        let uppers: [[UInt8]?] = family(of: shard).map(\.keys.upper)
+        let upper: [UInt8]? = uppers.contains(nil) ? nil : uppers.compactMap(\.self).max { $0.lexicographicallyPrecedes($1) }
+        return KeyRange(lower: firstKey(of: shard), upper: upper)
+    }
+
+    package func firstKey(of shard: ShardDescription) -> [UInt8] { firstKeys[shard.id] ?? shard.keys.lower }
+
+    /// The shards that are split off this one, each with the keys that it gets. Those include what it passes on to its own receivers.
+    package func receivers(of shard: ShardDescription) -> [ShardDescription] {
+        shards.filter { $0.source == shard.id && !$0.isRemoved }.map { receiver in
+            guard !hasMerges else { return receiver.with(keys: firstRange(of: receiver)) }
+            // Keys after a gap may belong to another receiver.
+            let upper: [UInt8]? = family(of: receiver).reduce(receiver.keys.upper) { $1.keys.lower == $0 ? $1.keys.upper : $0 }
+            return receiver.with(keys: KeyRange(lower: receiver.keys.lower, upper: upper))
+        }
+    }
+
+    /// The shard into which this one is merged, with the keys that it gets.
+    package func target(of shard: ShardDescription) -> ShardDescription? { shard.target.flatMap { self[$0] }?.with(keys: shard.keys) }
+
+    /// The shards and their ranges as they were before any split or merge. Nodes with different cluster files work together as long as these are
+    /// the same: they agree on where each key is, or was.
+    package var originalRanges: [(name: String, text: String)] {
+        origins.map { shard in
+            let keys: [KeyRange] = family(of: shard).map(\.keys)
+            guard keys.count > 1 || isTarget(shard) else { return (shard.name, shard.keys.text) }
+            let isWhole: Bool = hasMerges || zip(keys, keys.dropFirst()).allSatisfy { $0.upper == $1.lower }
+            return (shard.name, isWhole ? firstRange(of: shard).text : keys.map(\.text).joined(separator: " "))
+        }
+    }
+
+    private var origins: [ShardDescription] {
+        shards.filter { $0.source == nil }.sorted { firstKey(of: $0).lexicographicallyPrecedes(firstKey(of: $1)) }
+    }
+
+    /// The genesis checksum of one group identifies the cluster. Any group will do, as long as all nodes take the same. It must have been there when the
+    /// cluster began, so it is not split off another shard.
+    package var identifyingShard: ShardID? { origins.map(\.id).min() }
+
+    /// The ways of all keys that a shard has had, ascending.
+    package var stretches: [Stretch] {
+        guard hasMerges else {
+            return shards.map {
+                Stretch(keys: $0.keys, holders: sequence(first: $0) { $0.source.flatMap { self[$0] } }.map(\.id).reversed())
+            }
+        }
+        let firstRanges: [KeyRange] = shards.map(firstRange)
+        let bySource: [ShardID?: [Int]] = Dictionary(grouping: shards.indices) { shards[$0].source }
+        let bounds: Set<[UInt8]> = Set((firstRanges + shards.map(\.keys)).flatMap { [$0.lower, $0.upper].compactMap(\.self) })
+        let lowers: [[UInt8]] = bounds.sorted { $0.lexicographicallyPrecedes($1) }
+        return lowers.indices.compactMap { index in
+            func receiver(from source: ShardID?) -> Int? { bySource[source]?.first { firstRanges[$0].contains(lowers[index]) } }
+            guard let origin = receiver(from: nil) else { return nil }
+            let way: UnfoldFirstSequence<Int> = sequence(first: origin) { ordinal in
+                (receiver(from: shards[ordinal].id) ?? shards[ordinal].target.flatMap { ordinals[$0] }).flatMap { $0 > ordinal ? $0 : nil }
+            }
+            return Stretch(
+                keys: KeyRange(lower: lowers[index], upper: lowers.dropFirst(index + 1).first), holders: way.map { shards[$0].id })
+        }
+    }
+
+    /// The same without the shards that the keys are known to have left: those up to the last one that is removed.
+    package var routes: [Stretch] {
+        stretches.reduce(into: []) { routes, stretch in
+            let holders: [ShardID] = stretch.holders.reversed().prefix { self[$0]?.isRemoved == false }.reversed()
+            guard let last = routes.last, last.holders == holders else {
+                return routes.append(Stretch(keys: stretch.keys, holders: holders))
+            }
+            routes[routes.count - 1].keys = KeyRange(lower: last.keys.lower, upper: stretch.keys.upper)
+        }
+    }
+}
+
+extension KeyRange {
+    fileprivate init(lower: [UInt8], upper: [UInt8]?) { self.init(lower: lower, upper: upper, text: KeyRange.text(from: lower, to: upper)) }
+}
