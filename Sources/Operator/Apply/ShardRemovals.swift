@@ -1,6 +1,6 @@
 import ClusterFile
 package import Node
-import RESP
+package import RESP
 package import Sharding
 
 /// The shards that a cluster file marks as removed, and the running nodes still have. The map may lose a shard only once no keys can be there.
@@ -37,7 +37,9 @@ package struct ShardRemovals {
     }
 
     /// Has the sources of new shards keep their keys. Returns the first refusal, and nil once all have agreed.
-    package func callOffSplits(_ status: ClusterStatus, ask: ShardChanges.Ask) -> (shard: String, error: QueryError)? {
+    package func callOffSplits(_ status: ClusterStatus, ask: (String, [String], Int) -> Result<Reply, QueryError>) -> (
+        shard: String, error: QueryError
+    )? {
         // A shard that never gets its keys passes none on.
         for shard in shards where shard.isCalledOff && running.history[shard.id] != nil {
             guard let source = shard.source.flatMap({ running.history[$0] }),

@@ -1,4 +1,4 @@
-package import Commands
+import Commands
 package import ShardState
 
 /// How a `KeySender` reaches both shards.

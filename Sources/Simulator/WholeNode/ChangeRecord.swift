@@ -2,7 +2,7 @@ import Paxos
 import Sharding
 
 /// Records when the splits, the merge and the move of one map were at work, for the table of features that have met.
-struct ChangeRecord {
+final class ChangeRecord {
     private unowned let whole: WholeNodeRun
     private var splits: [ShardDescription]
     private let move: ShardDescription?
@@ -21,7 +21,7 @@ struct ChangeRecord {
     private var simulation: Simulation { whole.simulation }
 
     /// A node has accepted this command of `decree apply`. No key moves before the new shard has a leader.
-    mutating func note(accepted words: [String]) {
+    func note(accepted words: [String]) {
         guard let shard = (splits + [move, merge].compactMap(\.self)).first(where: { words.contains($0.name) }),
             ["MEMBERS", "SPLIT", "MERGE"].contains(words[0]), simulation.leader(ofShard: simulation.ordinal(of: shard.id)) != nil
         else { return }
@@ -30,7 +30,7 @@ struct ChangeRecord {
     }
 
     /// The splits of all other shards have ended.
-    mutating func note(splitting names: [String]) {
+    func note(splitting names: [String]) {
         for shard in splits where !names.contains(shard.name) {
             let isSecond = shard.source.map { simulation.cluster.shards[simulation.ordinal(of: $0)].source != nil } ?? false
             add(isSecond ? [.split, .secondSplit] : [.split], shard)

@@ -118,9 +118,9 @@ final class Operator {
             lastLine = line
             simulation.note("decree apply says: \(line)")
         }
-        var record = ChangeRecord(whole, splits: splits, move: move, merge: merge)
+        let record = ChangeRecord(whole, splits: splits, move: move, merge: merge)
         try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty && merge == nil ? .zero : whole.furtherSplitTime) {
-            let isDone = try program.now >= end || advance(&changes, try status(), &record)
+            let isDone = try program.now >= end || advance(&changes, try status(), record)
             // It does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
             return isDone && move.map { ordinal in leaving.allSatisfy { $0.life?.host?.hasReplica(ordinal) == false } } ?? true
         }
@@ -129,14 +129,14 @@ final class Operator {
     }
 
     /// Returns true if there was nothing left to do.
-    private func advance(_ changes: inout ShardChanges, _ status: ClusterStatus, _ record: inout ChangeRecord) throws -> Bool {
+    private func advance(_ changes: inout ShardChanges, _ status: ClusterStatus, _ record: ChangeRecord) throws -> Bool {
         record.note(splitting: changes.keyMoves(status).map(\.shard))
         let second: Int = Int(program.now.nanoseconds / 1_000_000_000)
-        return try asking(onSuccess: { record.note(accepted: $0) }) { changes.advance(status, at: second, ask: $0) } == nil
+        return try asking(onSuccess: record.note(accepted:)) { changes.advance(status, at: second, ask: $0) } == nil
     }
 
     /// Lends production code a way to the nodes. That code does not throw, so the end of the run is thrown afterwards.
-    private func asking<Value>(onSuccess: ([String]) -> Void = { _ in }, _ body: (ShardChanges.Ask) -> Value) throws -> Value {
+    private func asking<Value>(onSuccess: @escaping ([String]) -> Void = { _ in }, _ body: (ShardChanges.Ask) -> Value) throws -> Value {
         var ended: (any Error)?
         let value: Value = body { name, words, _ in
             guard ended == nil, let node = map.node(named: name) else { return .failure(QueryError("nothing was sent")) }

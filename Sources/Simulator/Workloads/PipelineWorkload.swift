@@ -1,6 +1,7 @@
 import RESP
 
-/// A client sends a write across shards, and right behind it a read or a write of one of its keys. Neither may pass the first.
+/// A client sends a write across shards, and right behind it a read or a write of one of its keys. Neither may pass the first,
+/// and `KEYS` lists the keys as soon as the write is answered.
 final class PipelineWorkload: NodeWorkload {
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
@@ -9,6 +10,7 @@ final class PipelineWorkload: NodeWorkload {
             let keys: [String] = families.map { space.key(first, family: $0) }
             let write: Request = Request(
                 program.random.pick([.transaction, .spanningScript]), keys: keys, keys.map { ["SET", $0, first] })
+            if program.random.isTrue(perMille: 300) { return try list(keys, after: write, program, connection) }
             let key: String = program.random.pick(keys)
             let later: [Request] = program.random.isTrue(perMille: 500) ? [Request(["SET", key, second])] : []
             let responses: [Response] = try connection.send([write] + later + [Request(["GET", key])])
@@ -16,5 +18,11 @@ final class PipelineWorkload: NodeWorkload {
             let (found, expected): (String?, String) = (responses.last?.value.text, later.isEmpty ? first : second)
             try program.expect(found == expected, "pipelines: \(key) is read as \(found ?? "absent") behind the write of \(expected)")
         }
+    }
+
+    private func list(_ keys: [String], after write: Request, _ program: Program, _ connection: ClientConnection) throws {
+        guard try connection.send(write).isDone else { return }
+        let listed: Response = try connection.send(Request(keyless: ["KEYS", "?" + keys[0].dropFirst()]))
+        try program.expect(!listed.isDone || Set(listed.value.words) == Set(keys), "listing: KEYS finds \(listed.value.words) of \(keys)")
     }
 }
