@@ -43,8 +43,8 @@ import Testing
         return try high.run(step(.open(attempt: attempt, time: 0, slotsBefore: 1000)))
     }
 
-    private func prepare(_ line: String) throws -> Mutation {
-        let part = Transaction(conditions: [], commands: [try command(line)])
+    private var preparedFlush: Mutation {
+        let part = Transaction(conditions: [], commands: [.mutation(.write(Flush()))])
         return .twoPhase(
             .prepare(PrepareRequest(id: TransactionID(number: 1, coordinator: 1), participants: [], mayWait: false, transaction: part)))
     }
@@ -71,7 +71,7 @@ import Testing
 
     @Test(arguments: [false, true]) mutating func aFlushOfTheReceiverEndsTheAttempt(isPrepared: Bool) throws {
         let attempt = try copy("a", "b")
-        try high.run(isPrepared ? prepare("FLUSHALL") : .write(Flush()))
+        try high.run(isPrepared ? preparedFlush : .write(Flush()))
         #expect(try open(attempt) == .failed(.transferOutdated))
         let next = try high.run(step(.prepare(attempt: attempt + 9, Self.moved)))
         #expect(next == (isPrepared ? .failed(.locked) : .integer(0)))

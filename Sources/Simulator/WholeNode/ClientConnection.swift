@@ -1,5 +1,6 @@
 import Paxos
 import RESP
+import Replica
 import Sharding
 
 /// A program's connection. It connects when it is needed, and to any node unless it is pinned to one.
