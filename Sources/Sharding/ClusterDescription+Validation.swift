@@ -21,9 +21,11 @@ extension ClusterDescription {
         }
         try validateNodes()
         try validateAddresses()
+        let rules: MergeRules = MergeRules(self)
+        try rules.validateLines()
         try validateShards()
         try validateRanges()
-        try MergeRules(self).validate()
+        try rules.validateRanges()
         try validateFamilies()
     }
 

@@ -11,8 +11,10 @@ struct MergeRules {
         lines = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
     }
 
-    func validate() throws(ClusterProblem) {
-        for shard in cluster.shards + cluster.removedShards { try validate(shard) }
+    /// The order of the shards means nothing before this has passed.
+    func validateLines() throws(ClusterProblem) { for shard in cluster.shards + cluster.removedShards { try validate(shard) } }
+
+    func validateRanges() throws(ClusterProblem) {
         guard history.hasMerges else { return }
         let stretches: [ShardHistory.Stretch] = history.stretches
         for shard in history.shards {

@@ -22,7 +22,7 @@ final class CommandClock {
     private let eventLoop: any EventLoop
     private let shared: SharedGateway
     private let wallClockMicroseconds: @Sendable () -> UInt64
-    /// New shards shift the ordinals, so the histograms are reset.
+    /// New and removed shards shift the ordinals, so the histograms are reset.
     var shardCount: Int { didSet { if shardCount != oldValue { times = CommandTimes(shardCount: shardCount) } } }
     private(set) var times: CommandTimes
     private(set) var totals = CommandTotals()

@@ -37,7 +37,9 @@ package struct CommandTimes: Hashable, Sendable {
     }
 
     mutating func add(nanoseconds: Int64, _ kind: CommandKind, shard: Int?) {
-        histograms[index(of: kind, shard)].add(nanoseconds: nanoseconds)
+        // A shard may have been removed since the command began.
+        let own: Int = index(of: kind, shard)
+        histograms[own < histograms.count ? own : index(of: kind, nil)].add(nanoseconds: nanoseconds)
     }
 
     mutating func add(_ other: CommandTimes) {

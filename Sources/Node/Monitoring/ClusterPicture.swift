@@ -77,7 +77,7 @@ extension ClusterStatus {
         let name = newestShards[ordinal].name
         for index in row.nodes.indices {
             guard let shards = nodes[index].status?.shards else { continue }
-            // A node that is behind the map has fewer shards.
+            // A node that is behind the map has other shards.
             let isAtOrdinal = shards.indices.contains(ordinal) && shards[ordinal].name == name
             row.nodes[index].status?.shards = isAtOrdinal ? [shards[ordinal]] : shards.filter { $0.name == name }
         }

@@ -31,8 +31,10 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         self.nodes = nodes
     }
 
-    /// Shards are only ever added.
-    package var newestShards: [StatusDocument.Shard] { nodes.compactMap { $0.status?.shards }.max { $0.count < $1.count } ?? [] }
+    /// As the node with the newest map has them. Within an epoch, a node's own file can have added some.
+    package var newestShards: [StatusDocument.Shard] {
+        nodes.compactMap(\.status).max { ($0.map?.epoch ?? 0, $0.shards.count) < ($1.map?.epoch ?? 0, $1.shards.count) }?.shards ?? []
+    }
 
     package var shardNames: [String] { newestShards.map(\.name) }
 
