@@ -12,6 +12,7 @@ final class ReplicaLog {
     private var batch: LedgerWrite?
     private(set) var isCommitting: Bool = false
     private var reads: [UInt64: LogRequest] = [:]
+    private var localReads: [UInt64: ([SlottedEntry]) -> Void] = [:]
     private var lastToken: UInt64 = 0
     /// The ledger has deleted its rows up to here, or soon will.
     private(set) var compactedUpTo: Slot
@@ -47,13 +48,22 @@ final class ReplicaLog {
         ledger.read(LedgerRead(token: lastToken, from: request.from, through: request.through, byteLimit: readBytesMax))
     }
 
+    /// A read for this node itself. It gets no entries if `from` has been compacted.
+    func read(from: Slot, through: Slot, completion: @escaping ([SlottedEntry]) -> Void) {
+        lastToken += 1
+        localReads[lastToken] = completion
+        ledger.read(LedgerRead(token: lastToken, from: from, through: through, byteLimit: readBytesMax))
+    }
+
     /// Returns the request that a completed read belongs to.
     func takeRequest(of read: LedgerRead) -> LogRequest? { reads.removeValue(forKey: read.token) }
 
     func completed(_ event: StorageEvent) {
         switch event {
         case .ledgerCommitted: isCommitting = false
-        case .ledgerEntries(_, let rows): catchUpCost.read(rows.entries)
+        case .ledgerEntries(let read, let rows):
+            catchUpCost.read(rows.entries)
+            localReads.removeValue(forKey: read.token)?(rows.entries)
         case .snapshotOffered(let offer?): catchUpCost.made(offer)
         case .snapshotInstalled(let snapshot): compactedUpTo = max(compactedUpTo, snapshot.slot)
         case .roomChanged(let hasRoom): self.hasRoom = hasRoom
@@ -61,7 +71,7 @@ final class ReplicaLog {
         }
     }
 
-    /// The table is durable up to `slot`. The receivers of snapshots need the log from `neededSlots` on.
+    /// The table is durable up to `slot`. Backups and the receivers of snapshots need the log from `neededSlots` on.
     func compact(durable slot: Slot, neededSlots: [Slot], of group: Group, at now: Instant) {
         let followers = group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + Self.followerTimeout } ?? false }
         // A follower that waits for a snapshot has acknowledged nothing to a new leader.

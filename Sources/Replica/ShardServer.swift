@@ -33,6 +33,7 @@ package final class ShardServer: CommandExecutor {
     private lazy var senders: KeySenders = makeSenders()
     private var claim: RangeClaim?
     private let snapshots: SnapshotExchange
+    private let backups: BackupRequests
     private let hashes: TableHashExchange
     private var handovers: Handovers = Handovers()
     private lazy var transactions: TransactionRecovery = TransactionRecovery(
@@ -83,8 +84,9 @@ package final class ShardServer: CommandExecutor {
         publisher = ChangePublisher(table: table, loopback: loopback)
         hashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
         self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
+        backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
-        replica.onAnswer = { [unowned self] in if !watches.takes($0), !keyLists.takes($0) { answer($0) } }
+        replica.onAnswer = { [unowned self] in if !watches.takes($0), !keyLists.takes($0), !backups.takes($0) { answer($0) } }
         clients.onChanges = { [unowned self] in onChanges($0) }
         if let range = settings.firstRange {
             claim = RangeClaim(KeyBounds(range), isAwaited: settings.shard.source != nil, replica) { [unowned self] in
@@ -207,7 +209,7 @@ package final class ShardServer: CommandExecutor {
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
-            replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots, of: replica.group, at: timing.now)
+            replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots + backups.neededSlots, of: replica.group, at: timing.now)
         case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
             .expiry, .roomChanged,
             .snapshotInstalled:
@@ -425,18 +427,11 @@ package final class ShardServer: CommandExecutor {
 
     package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
         let name = settings.shard.name
-        let tooMany = AdministrationReply.busy("\(name) is making or reading other snapshots; try again")
         switch task {
-        case .makeSnapshot:
-            let none = AdministrationReply.unavailable(
-                "this node's replica of \(name) has no table to copy, or one that others contradict: look with decree status, and ask another node"
-            )
-            let isTaken = snapshots.makeSnapshot { completion($0.map(AdministrationReply.snapshot) ?? none) }
-            if !isTaken { completion(tooMany) }
-        case .readSnapshot(let slot, let offset):
-            let gone = AdministrationReply.error("the snapshot at slot \(slot) is not kept any more: make a new one")
-            let isTaken = snapshots.readSnapshot(slot: slot, offset: offset) { completion($0.map { .bytes($0.bytes) } ?? gone) }
-            if !isTaken { completion(tooMany) }
+        case .makeSnapshot: backups.makeSnapshot(completion: completion)
+        case .readSnapshot(let slot, let offset): backups.readSnapshot(slot: slot, offset: offset, completion: completion)
+        case .findLogEnd: backups.findEnd(completion: completion)
+        case .readLog(let slot): backups.readLog(from: slot, completion: completion)
         case .replace(let node): completion(changeMembers(.replacementWanted(node)))
         case .setMembers(let nodes): completion(changeMembers(.membersWanted(nodes)))
         case .trust(let node):

@@ -5,6 +5,8 @@ package import ShardState
 package enum ShardTask: Hashable, Sendable {
     case makeSnapshot
     case readSnapshot(slot: Slot, offset: UInt64)
+    case findLogEnd
+    case readLog(from: Slot)
     case replace(NodeID)
     case trust(NodeID)
     case setMembers([NodeID])

@@ -9,6 +9,10 @@ package enum AdministrationRequest: Hashable, Sendable {
     case makeSnapshot(shard: String)
     /// Reads a piece of a finished snapshot; answered by `bytes`, which are empty at the end.
     case readSnapshot(shard: String, slot: UInt64, offset: UInt64)
+    /// Asks the leader up to which slot the log is chosen; answered by `count`.
+    case findLogEnd(shard: String)
+    /// Reads chosen entries; answered by `bytes`, which are a `LogPage`.
+    case readLog(shard: String, from: UInt64)
     /// Replaces a member with its node's newest known incarnation; answered by `done` once the change is proposed.
     case replace(shard: String, node: String)
     /// Declares the table of `node` right, where tables differ and no hash has a quorum; answered by `done` once the log says so.
@@ -61,6 +65,8 @@ extension Router {
         switch request {
         case .makeSnapshot(let shard): administer(shard, .makeSnapshot, completion)
         case .readSnapshot(let shard, let slot, let offset): administer(shard, .readSnapshot(slot: Slot(slot), offset: offset), completion)
+        case .findLogEnd(let shard): administer(shard, .findLogEnd, completion)
+        case .readLog(let shard, let slot): administer(shard, .readLog(from: Slot(slot)), completion)
         case .replace(let shard, let name): withNodes([name], completion) { administer(shard, .replace($0[0]), completion) }
         case .trust(let shard, let name): withNodes([name], completion) { administer(shard, .trust($0[0]), completion) }
         case .setMembers(let shard, let names): withNodes(names, completion) { administer(shard, .setMembers($0), completion) }

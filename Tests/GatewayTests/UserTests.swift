@@ -92,7 +92,8 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         (["EVAL", "return 1", "0"], nil), (["MSET", "app:1", "other", "app:2", "x"], nil), (["MSET", "app:1", "x", "other", "x"], "key"),
         (["PUBLISH", "news", "x"], nil), (["PUBLISH", "secret", "x"], "channel"), (["SUBSCRIBE", "news", "secret"], "channel"),
         (["PSUBSCRIBE", "new*"], nil), (["PSUBSCRIBE", "news"], "channel"), (["CONFIG", "GET", "maxclients"], "command"),
-        (["DECREE", "STATUS"], nil), (["DECREE", "TRUST", "s", "n"], "command"), (["FLUSHALL"], "command"),
+        (["DECREE", "STATUS"], nil), (["DECREE", "TRUST", "s", "n"], "command"), (["DECREE", "LOG", "READ", "s", "1"], "command"),
+        (["FLUSHALL"], "command"),
         (["SET", "b:1", "x"], nil), (["GET", "b:1"], "key"),
     ])
     func rightsAreChecked(words: [String], denied: String?) throws {

@@ -31,6 +31,17 @@ enum DecreeCommands {
             return .administration(.decide(shard: arguments.text(2), id, commits: arguments.isWord(4, "COMMIT")))
         },
         .help("decree", .server),
+        // `DECREE LOG END shard`, or `DECREE LOG READ shard slot`
+        CommandSpecification(
+            "decree|log", arity: -4, .administrative, .server, since: "7.2.0", complexity: "O(N)",
+            "Returns the END of a shard's log, asked of its leader; or READs chosen entries of this node's replica from a slot on."
+        ) { arguments, _, _ in
+            if arguments.isWord(2, "END"), arguments.count == 4 { return .administration(.findLogEnd(shard: arguments.text(3))) }
+            guard arguments.isWord(2, "READ"), arguments.count == 5 else { throw RequestError.syntax }
+            let slot: Int64 = try arguments.number(at: 4)
+            guard slot > 0 else { throw RequestError.notAnInteger }
+            return .administration(.readLog(shard: arguments.text(3), from: UInt64(slot)))
+        },
         CommandSpecification(
             "decree|map", arity: -2, .administrative, .server, since: "7.2.0",
             "Returns the cluster's map as JSON; decree apply changes it with CHECK, SET, TAKE and FINISH."

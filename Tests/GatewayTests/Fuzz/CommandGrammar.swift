@@ -59,7 +59,7 @@ enum CommandGrammar {
         CLIENT PAUSE int [WRITE]; CLIENT UNPAUSE; CLIENT KILL MAXAGE|ID int; CLIENT UNBLOCK int; CLIENT LIST [ID,int]; SLOWLOG GET int
         CLIENT TRACKING ON|OFF [REDIRECT,int] [BCAST] [PREFIX,text]; ACL GENPASS|LOG int; CONFIG GET glob; PUBSUB CHANNELS glob; PUBLISH text text
         CONFIG SET maxclients|slowlog-max-len|slowlog-log-slower-than|tracking-table-max-keys|list-max-listpack-size|set-max-intset-entries int
-        DECREE SNAPSHOT READ text int int; EVAL|FCALL|EVALSHA text int any text; FUNCTION RESTORE text
+        DECREE SNAPSHOT READ text int int; DECREE LOG READ text int; EVAL|FCALL|EVALSHA text int any text; FUNCTION RESTORE text
         """
 
     static let data: [String] = patterns(strings) + patterns(collections) + patterns(streams)

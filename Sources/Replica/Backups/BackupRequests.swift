@@ -1,0 +1,96 @@
+import Commands
+import Paxos
+import Rows
+import ShardState
+
+/// What a backup asks of one replica: a snapshot, the end of the log, and the entries between them (docs/protocol.md, "Backups").
+final class BackupRequests {
+    /// The most requests of each kind that may wait.
+    private static let requestsMax: Int = 8
+    /// No node has this number, so no client's read has the same identity.
+    private static let reader: NodeID = NodeID(rawValue: 0)
+
+    private let shard: String
+    private let replica: Replica
+    private let snapshots: SnapshotExchange
+    private var holds: LogHolds = LogHolds()
+    /// For each snapshot that is being made, the first slot that it may lack. A large one takes longer than a hold lasts.
+    private var making: [UInt64: Slot] = [:]
+    private var ends: [QueryID: (AdministrationReply) -> Void] = [:]
+    private var logReadCount: Int = 0
+    private var lastToken: UInt64 = 0
+
+    init(shard: String, _ replica: Replica, _ snapshots: SnapshotExchange) {
+        (self.shard, self.replica, self.snapshots) = (shard, replica, snapshots)
+    }
+
+    /// Slots from which a backup will need the log.
+    var neededSlots: [Slot] { holds.neededSlots(at: replica.timing.now) + making.values }
+
+    private var tooMany: AdministrationReply { .busy("\(shard) is making or reading other snapshots or logs; try again") }
+
+    func makeSnapshot(completion: @escaping (AdministrationReply) -> Void) {
+        let none: AdministrationReply = .unavailable(
+            "this node's replica of \(shard) has no table to copy, or one that others contradict: look with decree status, and ask another node"
+        )
+        lastToken += 1
+        let token: UInt64 = lastToken
+        making[token] = replica.group.appliedUpTo.next
+        let isTaken: Bool = snapshots.makeSnapshot { [weak self] offer in
+            self?.made(offer, token)
+            completion(offer.map(AdministrationReply.snapshot) ?? none)
+        }
+        guard !isTaken else { return }
+        made(nil, token)
+        completion(tooMany)
+    }
+
+    private func made(_ offer: SnapshotOffer?, _ token: UInt64) {
+        making[token] = nil
+        if let offer { holds.keep(from: offer.slot.next, at: replica.timing.now) }
+    }
+
+    func readSnapshot(slot: Slot, offset: UInt64, completion: @escaping (AdministrationReply) -> Void) {
+        let gone: AdministrationReply = .error("the snapshot at slot \(slot) is not kept any more: make a new one")
+        let isTaken: Bool = snapshots.readSnapshot(slot: slot, offset: offset) { completion($0.map { .bytes($0.bytes) } ?? gone) }
+        if !isTaken { completion(tooMany) }
+    }
+
+    /// A deposed leader would name too early an end. So the answer waits for a linearizable read.
+    func findEnd(completion: @escaping (AdministrationReply) -> Void) {
+        guard ends.count < Self.requestsMax else { return completion(tooMany) }
+        lastToken += 1
+        let id: QueryID = QueryID(node: Self.reader, token: lastToken)
+        ends[id] = completion
+        replica.read(.transfers, for: id)
+    }
+
+    /// Returns true if the answer is that of a read of `findEnd`.
+    func takes(_ answer: ReplicaAnswer) -> Bool {
+        guard !ends.isEmpty else { return false }
+        let id: QueryID
+        let reply: AdministrationReply
+        switch answer {
+        case .read(let read, _): (id, reply) = (read, .count(Int(clamping: replica.status.chosenUpTo.rawValue)))
+        case .readRefused(let read, _): (id, reply) = (read, .notLeader(replica.status.leads == nil ? replica.status.leader : nil))
+        case .applied, .refused, .unlogged: return false
+        }
+        guard let completion = ends.removeValue(forKey: id) else { return false }
+        completion(reply)
+        return true
+    }
+
+    func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
+        guard logReadCount < Self.requestsMax else { return completion(tooMany) }
+        holds.keep(from: slot, at: replica.timing.now)
+        // Beyond this slot the ledger may still have a value that was not chosen.
+        let last: Slot = replica.group.handedUpTo
+        guard slot <= last else { return completion(.bytes(LogPage([], availableUpTo: last).bytes)) }
+        let gone: AdministrationReply = .error("this node's log of \(shard) does not have slot \(slot) any more: ask another node")
+        logReadCount += 1
+        replica.log.read(from: slot, through: last) { [weak self] entries in
+            self?.logReadCount -= 1
+            completion(entries.isEmpty ? gone : .bytes(LogPage(entries, availableUpTo: last).bytes))
+        }
+    }
+}

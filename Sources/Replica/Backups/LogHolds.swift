@@ -1,0 +1,22 @@
+package import Paxos
+
+/// The slots from which backups have lately asked for a log. A backup never says that it has ended, so each hold runs out.
+package struct LogHolds: Sendable {
+    /// Requests that come within this time share a hold, which bounds the number of holds.
+    private static let grain: TimeSpan = .milliseconds(2_000)
+
+    /// Oldest first.
+    private var holds: [(slot: Slot, since: Instant)] = []
+
+    package init() {}
+
+    package mutating func keep(from slot: Slot, at now: Instant) {
+        holds.removeAll { !Self.lasts(since: $0.since, at: now) }
+        guard let last = holds.last, now < last.since + Self.grain else { return holds.append((slot, now)) }
+        holds[holds.count - 1].slot = min(last.slot, slot)
+    }
+
+    package func neededSlots(at now: Instant) -> [Slot] { holds.filter { Self.lasts(since: $0.since, at: now) }.map(\.slot) }
+
+    private static func lasts(since: Instant, at now: Instant) -> Bool { now < since + grain + SnapshotServing.logRetention }
+}

@@ -1,0 +1,51 @@
+package import Paxos
+package import Rows
+
+/// Chosen entries of a shard, as `DECREE LOG READ` gives them.
+package struct LogPage: Hashable, Sendable {
+    /// The replica could give entries up to here.
+    package let availableUpTo: Slot
+    /// Ascending and without a gap. Their ballots are left out: replicas accept the same value at different ones.
+    package let entries: [SlottedEntry]
+
+    package init(_ entries: [SlottedEntry], availableUpTo: Slot) {
+        self.availableUpTo = availableUpTo
+        self.entries = entries.map {
+            SlottedEntry(slot: $0.slot, entry: Entry(ballot: .zero, stamp: $0.entry.stamp, content: $0.entry.content))
+        }
+    }
+}
+
+/// The byte form: `availableUpTo` u64, and a list. Each entry has its slot u64, its stamp u64, its kind u8, its payload with a count, and
+/// `Entry.checksum` u64.
+extension LogPage: ByteForm {
+    package var byteCount: Int { entries.reduce(16) { $0 + $1.entry.byteCount } }
+
+    package func write(to writer: inout ByteWriter) {
+        writer.write(availableUpTo.rawValue)
+        writer.write(list: entries) { writer, row in
+            writer.write(row.slot.rawValue)
+            writer.write(row.entry.stamp.rawValue)
+            writer.write(row.entry.content.kind)
+            writer.write(counted: row.entry.content.payload)
+            writer.write(row.entry.checksum(at: row.slot))
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(CodingError) {
+        availableUpTo = Slot(try reader.read(UInt64.self))
+        entries = try reader.readList(Self.entry(from:))
+        let hasGap: Bool = zip(entries, entries.dropFirst()).contains { $0.slot.next != $1.slot }
+        guard !hasGap else { throw .malformed("a page of the log, which has a gap") }
+    }
+
+    private static func entry(from reader: inout ByteReader) throws(CodingError) -> SlottedEntry {
+        let (slot, stamp): (UInt64, UInt64) = (try reader.read(), try reader.read())
+        guard slot < Int64.max, let content = Entry.Content(kind: try reader.read(), payload: try reader.readCounted()) else {
+            throw .malformed("an entry of the log")
+        }
+        let entry: Entry = Entry(ballot: .zero, stamp: Stamp(rawValue: stamp), content: content)
+        guard try reader.read(UInt64.self) == entry.checksum(at: Slot(slot)) else { throw .malformed("the checksum of an entry") }
+        return SlottedEntry(slot: Slot(slot), entry: entry)
+    }
+}
