@@ -130,6 +130,7 @@ let package = Package(
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage",
                 "FaultVFS",
                 "Linearizability", "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node", "Operator", "Scripting",
+                "ClusterFile",
                 heap, nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
@@ -148,7 +149,10 @@ let package = Package(
             ["Replica", "Routing", "Paxos", "RESP", "Rows", "Commands", "ShardState", "Sharding", "Linearizability", "Simulator"]),
         tests(
             "Storage",
-            ["Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "RESP", "Rows", "Commands", "ShardState"]),
+            [
+                "Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "RESP", "Rows", "Commands", "ShardState",
+                "Operator",
+            ]),
         tests("Sockets", ["Sockets", "Sharding", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
         tests("Encryption", ["Randomness", "Encryption", "Sharding", nioCore]),
         tests(

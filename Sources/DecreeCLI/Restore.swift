@@ -12,8 +12,8 @@ struct Restore: ParsableCommand {
     @Option(help: "What decree backup made: a directory, or the file of a single shard.", completion: .file())
     var from: String
 
-    @Option(help: "The new cluster's file.", completion: .file())
-    var config: String
+    @Option(help: "The new cluster's file. By default that of the backup, which the directory then gets.", completion: .file())
+    var config: String?
 
     @Option(help: "The name of the node in it.")
     var node: String

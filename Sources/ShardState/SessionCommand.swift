@@ -157,6 +157,9 @@ extension SessionCommand: ByteForm {
         bytes.count > 1 && (bytes[1] == TwoPhaseCommand.Kind.lock.rawValue || bytes[1] == TwoPhaseCommand.Kind.prepare.rawValue)
     }
 
+    /// Whether it is the commit of a transaction across shards.
+    package static func isCommit(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == TwoPhaseCommand.Kind.commit.rawValue }
+
     /// Whether the leader has to write the group's time into the command before it proposes it.
     package static func needsTime(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && hasTime(kind: bytes[1]) }
 

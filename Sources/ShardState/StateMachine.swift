@@ -107,21 +107,19 @@ package struct StateMachine: Hashable, Sendable {
         _ participant: Participant, stamp: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
     ) throws -> Outcome {
         let command: SessionCommand = participant.command
-        switch sessions.admit(command, stamp: stamp) {
-        case .settled(let outcome): return outcome
-        case .fresh(let index):
-            let hadPart: Bool = participant.step.id.map { deferred.parts[$0] != nil } ?? false
-            let outcome: Outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
-            sessions.keep(outcome, of: command, at: index)
-            // A step of their own would cost the waiting commands another commit.
-            if hadPart {
-                deferred.unlocked(at: rows.time)
-                try step(
-                    workMax: command.workMax ?? .max, continuesOne: false, slot: participant.slot, stamp: stamp, on: &rows, report: report)
-            }
-            try reportParts(&rows, report)
-            return outcome
+        // The decisions that finish a backup have no session.
+        let admission: Sessions.Admission? = command.session == .none ? nil : sessions.admit(command, stamp: stamp)
+        if case .settled(let outcome)? = admission { return outcome }
+        let hadPart: Bool = participant.step.id.map { deferred.parts[$0] != nil } ?? false
+        let outcome: Outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
+        if case .fresh(let index)? = admission { sessions.keep(outcome, of: command, at: index) }
+        // A step of their own would cost the waiting commands another commit.
+        if hadPart {
+            deferred.unlocked(at: rows.time)
+            try step(workMax: command.workMax ?? .max, continuesOne: false, slot: participant.slot, stamp: stamp, on: &rows, report: report)
         }
+        try reportParts(&rows, report)
+        return outcome
     }
 
     private mutating func reportParts<Base: Rows>(_ rows: inout Base, _ report: (Turn, inout Base) throws -> Void) throws {

@@ -12,10 +12,21 @@ package struct NodeRestore {
     private let cluster: ClusterDescription
     private let node: NodeDescription
     private let directory: String
+    /// The backup's cluster file, if the node is to run with it.
+    private let savedText: String?
 
-    /// Checks everything except the backup's files before anything is made.
-    package init(backup: String, configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
-        (cluster, node) = try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
+    /// Checks everything except the backup's files before anything is made. Without `configurationPath` the backup's cluster file counts.
+    package init(backup: String, configurationPath: String?, nodeName: String, directory: String) throws(ExitFailure) {
+        let path: String = configurationPath ?? "\(backup)/\(SavedClusterFile.name)"
+        guard configurationPath != nil || FileManager.default.fileExists(atPath: path) else {
+            guard FileManager.default.fileExists(atPath: backup) else {
+                throw .configuration("\(backup) is not there: name the directory or the file that decree backup has made")
+            }
+            throw .configuration("\(backup) has no \(SavedClusterFile.name): name the new cluster's file with --config")
+        }
+        let file: ParsedFile = try ParsedFile(path: path)
+        (cluster, node) = (file.cluster, try ClusterFile.node(named: nodeName, in: file.cluster, of: path))
+        savedText = configurationPath == nil ? file.text : nil
         self.backup = backup
         self.directory = directory
         try RestorePlan.checkIsFree(directory)
@@ -34,10 +45,22 @@ package struct NodeRestore {
             try ranges.requireAllReceivers()
             for warning in try ranges.run() { printNow(warning) }
             for item in plan.items { try restore(item) }
-            try mark.remove()
         }
+        if let savedText { try writeClusterFile(savedText) }
+        try storing { () throws(StorageError) in try mark.remove() }
         withExtendedLifetime(lock) {}
         printNow("\(directory) is node \(node.name)'s: restore the same backup for every other node, then start them all")
+    }
+
+    /// `decree serve` looks for it there.
+    private func writeClusterFile(_ text: String) throws(ExitFailure) {
+        let file: OutputFile = try OutputFile("\(directory)/\(SavedClusterFile.name)")
+        try file.write(Array(text.utf8))
+        try file.finish()
+        printNow("\(directory) has the backup's cluster file: the node starts with decree serve --node \(node.name) --data \(directory)")
+        for missing in SavedClusterFile.missingFiles(of: cluster) {
+            printNow("it also needs \(missing), which no backup has; a relative path begins in \(directory)")
+        }
     }
 
     /// The files of other nodes' shards count too, so that all nodes come to the same verdict.

@@ -96,16 +96,8 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// Reads the whole file, a piece at a time.
     static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
-        guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
-        var checksum = ChecksumStream()
-        var byteCount: UInt64 = 0
-        do {
-            while let piece = try file.read(upToCount: 256 << 10), !piece.isEmpty {
-                checksum.add(Array(piece))
-                byteCount += UInt64(piece.count)
-            }
-        } catch { throw .inputOutput("can't read \(path): \(error.localizedDescription)") }
-        guard byteCount == saved.bytes, checksum.checksum == UInt64(saved.hash, radix: 16) else {
+        let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
+        guard byteCount == saved.bytes, hash == UInt64(saved.hash, radix: 16) else {
             throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from backup.json")
         }
     }

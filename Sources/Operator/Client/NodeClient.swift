@@ -73,13 +73,23 @@ final class NodeClient: Sendable {
 
     /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
     func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> Reply {
+        try request(arguments, timeoutSeconds: timeoutSeconds)
+        return try answer(by: .now() + .seconds(timeoutSeconds))
+    }
+
+    /// The first half of `ask`. It waits only for the login.
+    func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
         if let arguments = login.withLock({ $0.take() }) {
             do throws(QueryError) { _ = try ask(arguments, timeoutSeconds: timeoutSeconds) } catch {
                 guard error.description.contains("without any password configured") else { throw error }
             }
         }
         send(Reply.request(arguments))
-        let reply = try reply(by: .now() + .seconds(timeoutSeconds))
+    }
+
+    /// The second half of `ask`. After a silence it may be called again.
+    func answer(by deadline: DispatchTime) throws(QueryError) -> Reply {
+        let reply = try reply(by: deadline)
         guard case .error(let text) = reply else { return reply }
         throw QueryError(text + (text.hasPrefix("NOAUTH") ? " " + passwordHint : ""), isAnswer: true)
     }

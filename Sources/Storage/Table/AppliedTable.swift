@@ -148,6 +148,7 @@ struct AppliedTable: ~Copyable {
 
     var appliedUpTo: Slot { state.appliedUpTo }
     var appliedStamp: Stamp { state.stamp }
+    var deferred: DeferredCommands { machine.deferred }
 
     /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { schedule.isDirty }

@@ -20,13 +20,16 @@ struct OpenTable: ~Copyable {
         var rest = entries[...]
         while !rest.isEmpty {
             rest = rest.dropFirst(try applied.apply(rest, to: &outcomes, &hashes))
-            guard applied.isFull else { continue }
-            let batch: TableBatch = applied.takeBatch()
-            batch.obsolete.free()
-            if let obstacle = try file.write(batch) { throw StorageError(obstacle, path: file.path) }
-            applied.batchIsWritten()
-            _ = try file.checkpoint()
+            if applied.isFull { try writeBatch() }
         }
+    }
+
+    mutating func writeBatch() throws(StorageError) {
+        let batch: TableBatch = applied.takeBatch()
+        batch.obsolete.free()
+        if let obstacle = try file.write(batch) { throw StorageError(obstacle, path: file.path) }
+        applied.batchIsWritten()
+        _ = try file.checkpoint()
     }
 }
 

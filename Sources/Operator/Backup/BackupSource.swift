@@ -1,0 +1,16 @@
+package import Node
+package import RESP
+
+/// The cluster of which a backup is taken: real nodes, or simulated ones. A node is named by its client address.
+package protocol BackupSource {
+    /// Of a clock that never goes back.
+    var milliseconds: Int64 { get }
+
+    func status() throws -> ClusterStatus
+    /// Sends `DECREE` with `words`. While the answer takes long, it calls `meanwhile` about once a second, which may ask too.
+    func ask(_ node: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError>
+    /// Waits a moment before another attempt.
+    func pause() throws
+    /// A line for the operator.
+    func report(_ line: String)
+}

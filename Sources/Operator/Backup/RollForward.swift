@@ -1,0 +1,66 @@
+package import Paxos
+import Rows
+import ShardState
+package import Storage
+
+/// Brings the snapshots of several shards to one cut of their logs, and decides the transactions that are prepared there. It asks no node.
+package struct RollForward {
+    package struct Shard {
+        let name: String
+        let table: BackupTable
+        let log: BackupLog
+        /// The cut lies here or before. It is a slot from the start of `log` to its last one.
+        let end: Slot
+
+        package init(name: String, table: BackupTable, log: BackupLog, end: Slot) {
+            (self.name, self.table, self.log, self.end) = (name, table, log, min(max(end, log.start), log.last))
+        }
+    }
+
+    package let cut: BackupCut
+    private let shards: [Shard]
+    /// The commits that the snapshots remember. The tables forget them as they go on.
+    private let remembered: [LoggedCommit]
+
+    /// Finds the cut, and changes no file.
+    package init(_ shards: [Shard]) throws {
+        self.shards = shards
+        let remembered: [LoggedCommit] = try shards.flatMap { shard in
+            try shard.table.parts().filter { $0.state == .committed }.map {
+                LoggedCommit($0.id, in: shard.name, at: shard.log.start.rawValue, prepares: $0.participants)
+            }
+        }
+        self.remembered = remembered
+        let ranges: [(String, ClosedRange<UInt64>)] = shards.map { ($0.name, $0.log.start.rawValue...$0.end.rawValue) }
+        cut = try BackupCut(within: Dictionary(ranges) { $1 }) { try Self.forEachCommit(of: shards, remembered, $0) }
+    }
+
+    /// Returns the entries that each table has got behind its cut.
+    package func run() throws -> [String: [SlottedEntry]] {
+        var parts: [String: [OpenTransaction]] = [:]
+        for shard in shards {
+            try shard.table.rollForward(shard.log, through: Slot(cut.slots[shard.name] ?? 0))
+            parts[shard.name] = try shard.table.parts()
+        }
+        // All decisions come first. Applying one lets waiting prepares through, and those are no votes.
+        let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
+        var added: [String: [SlottedEntry]] = [:]
+        for shard in shards { added[shard.name] = try shard.table.settle(committing: commits) }
+        return added
+    }
+
+    /// An entry that its session drops counts too: a `commit` is only ever sent once all participants have prepared.
+    private static func forEachCommit(of shards: [Shard], _ remembered: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
+        remembered.forEach(body)
+        for shard in shards {
+            try shard.log.forEachPage(through: shard.log.last) { entries in
+                for row in entries {
+                    guard case .command(let bytes) = row.entry.content, SessionCommand.isCommit(bytes),
+                        case .twoPhase(.commit(let id, let prepares))? = try? SessionCommand(bytes: bytes).mutation
+                    else { continue }
+                    body(LoggedCommit(id, in: shard.name, at: row.slot.rawValue, prepares: prepares))
+                }
+            }
+        }
+    }
+}

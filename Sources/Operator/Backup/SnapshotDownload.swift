@@ -1,0 +1,59 @@
+import ClusterFile
+import Paxos
+import RESP
+import Storage
+
+/// Has one node make a snapshot of a shard, and copies that into a file. Only one piece is in memory at a time.
+///
+/// If the node fails, the error is `unavailable`, and another node may do.
+struct SnapshotDownload {
+    /// Making a snapshot of a large table takes a while.
+    private static let makingSeconds: Int = 600
+    private static let readingSeconds: Int = 30
+
+    let slot: Slot
+    let byteCount: UInt64
+    private let hash: UInt64
+    private let shard: String
+    private let node: String
+    private let source: any BackupSource
+
+    /// The node's table must hold the slots up to `chosen`.
+    init(_ shard: String, at node: String, atLeast chosen: UInt64, _ source: any BackupSource, meanwhile: () throws -> Void) throws {
+        let reply: Reply = try Self.reply(try source.ask(node, ["SNAPSHOT", shard], seconds: Self.makingSeconds, meanwhile: meanwhile))
+        guard case .array(let items) = reply, items.count == 3, case .integer(let slot) = items[0], case .integer(let byteCount) = items[1],
+            case .bulk(let digits) = items[2], let hash = UInt64(String(decoding: digits, as: UTF8.self), radix: 16), slot >= 0,
+            byteCount > 0
+        else { throw ExitFailure.unavailable("the answer is no snapshot's: is it a Decree node of this version?") }
+        guard slot >= chosen else {
+            throw ExitFailure.unavailable("its table is behind: it ends at slot \(slot), and \(chosen) are chosen")
+        }
+        guard slot > 0 else { throw ExitFailure.unavailable("nothing has been chosen yet") }
+        (self.slot, self.byteCount, self.hash) = (Slot(UInt64(slot)), UInt64(byteCount), hash)
+        (self.shard, self.node, self.source) = (shard, node, source)
+    }
+
+    /// It calls `meanwhile` after each piece too.
+    func copy(to path: String, _ fileSystem: any StorageFileSystem, meanwhile: () throws -> Void) throws {
+        var (checksum, offset): (ChecksumStream, UInt64) = (ChecksumStream(), 0)
+        try fileSystem.delete(path)
+        while offset < byteCount {
+            let words: [String] = ["SNAPSHOT", "READ", shard, String(slot.rawValue), String(offset)]
+            let reply: Reply = try Self.reply(try source.ask(node, words, seconds: Self.readingSeconds, meanwhile: meanwhile))
+            guard case .bulk(let bytes) = reply, !bytes.isEmpty, offset.isMultiple(of: 8) else {
+                throw ExitFailure.unavailable("the snapshot ends early")
+            }
+            try fileSystem.write(bytes, to: path, at: offset)
+            checksum.add(bytes)
+            offset += UInt64(bytes.count)
+            try meanwhile()
+        }
+        guard offset == byteCount, checksum.checksum == hash else {
+            throw ExitFailure.unavailable("\(path): what came is not what the node has: its hash differs")
+        }
+    }
+
+    private static func reply(_ result: Result<Reply, QueryError>) throws(ExitFailure) -> Reply {
+        do { return try result.get() } catch { throw .unavailable("\(error)") }
+    }
+}

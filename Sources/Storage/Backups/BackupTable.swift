@@ -1,0 +1,81 @@
+package import Paxos
+import Rows
+import SQLite
+package import ShardState
+
+/// A backup's copy of a table, which no other program has open. It goes on through the state machine, as a replica's table does. The file is
+/// open only during a call, so that a backup of many shards has one of them in memory at a time.
+package struct BackupTable {
+    private let path: String
+    private let medium: StorageMedium
+
+    package init(path: String, medium: StorageMedium) { (self.path, self.medium) = (path, medium) }
+
+    package func transfers() throws(StorageError) -> KeyTransfers { try TransferRows.read(reader(), path) }
+
+    /// The transactions across shards that have a part in it.
+    package func parts() throws(StorageError) -> [OpenTransaction] { try PartRows.read(reader(), path).all.map(\.open) }
+
+    /// Applies the entries of `log` up to `end`. The table is at the start of `log`.
+    package func rollForward(_ log: BackupLog, through end: Slot) throws(StorageError) {
+        guard end > log.start else { return }
+        try change { (table, group) throws(StorageError) in
+            try log.forEachPage(through: end) { (entries) throws(StorageError) in
+                for entry in entries { group.take(entry) }
+                try table.replay(entries)
+                // No replica takes these reports, and they would pile up.
+                _ = table.applied.takePartChanges()
+            }
+        }
+    }
+
+    /// Commits the parts that `commits` names, drops all other parts, and finishes the deferred commands. That takes entries which no log of
+    /// the cluster has. Returns them.
+    package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
+        guard !Self.nextMutations(try TableFile.machine(reader(), path).deferred, commits).isEmpty else { return [] }
+        var added: [SlottedEntry] = []
+        try change { (table, _) throws(StorageError) in
+            // A decision may let a waiting prepare or lock through, which then needs a decision too.
+            while case let mutations = Self.nextMutations(table.applied.deferred, commits), !mutations.isEmpty {
+                for mutation in mutations {
+                    let command: SessionCommand = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation)
+                    let entry: Entry = Entry(ballot: .zero, stamp: table.applied.appliedStamp, content: .command(command.bytes))
+                    added.append(SlottedEntry(slot: table.applied.appliedUpTo.next, entry: entry))
+                    try table.replay(Array(added.suffix(1)))
+                }
+            }
+        }
+        return added
+    }
+
+    private static func nextMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {
+        let parts: [OpenTransaction] = deferred.parts.all.map(\.open)
+        let decisions: [Mutation] = parts.filter { $0.state != .committed }.map { part in
+            guard part.isUndecided, let slots = commits[part.id] else { return .twoPhase(.abort(part.id)) }
+            return .twoPhase(.commit(part.id, slots))
+        }
+        if !decisions.isEmpty { return decisions }
+        if deferred.wantsStep { return [.step(workMax: .max)] }
+        return parts.isEmpty ? [] : [.twoPhase(.forget(parts.map(\.id)))]
+    }
+
+    private func reader() throws(StorageError) -> Connection {
+        let connection: Connection = try Database.connect(path, .immutable, vfs: medium.vfs)
+        try Schema.check(connection, path, .table)
+        return connection
+    }
+
+    /// Afterwards the file is like a snapshot again. The caller syncs it.
+    private func change(_ body: (inout OpenTable, inout GroupRecord) throws(StorageError) -> Void) throws(StorageError) {
+        guard let state = try TableState.read(reader(), path) else { throw StorageError(.damaged, "\(path) has no state row") }
+        var group: GroupRecord = try GroupRecord.read(reader(), path)
+        // The table has to be closed before its write-ahead log can go.
+        func apply() throws(StorageError) {
+            var table: OpenTable = try OpenTable(path: path, medium: medium, expected: state, hashEvery: .max)
+            try body(&table, &group)
+            if table.applied.isDirty { try table.writeBatch() }
+        }
+        try apply()
+        try SnapshotFile.finish(path, group, vfs: medium.vfs)
+    }
+}
