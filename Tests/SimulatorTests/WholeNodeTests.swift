@@ -17,6 +17,13 @@ struct WholeNodeTests {
         #expect(result.statistics.commandsAcknowledged > 300)
     }
 
+    @Test(arguments: [10_002]) func backupsUnderLoadHaveWholeTransactions(seed: UInt64) {
+        let options = wholeNodes(seed: seed, profile: .wan)
+        let result = Simulation.run(options)
+        #expect(result.violations == [], "\(options.replayCommand)")
+        #expect(result.statistics.faults["backup with decisions", default: 0] > 0)
+    }
+
     /// Scripts, clients and the gateway's timers all run from the seed.
     @Test func oneSeedIsOneRun() {
         var options = wholeNodes(seed: 5, profile: .wan)

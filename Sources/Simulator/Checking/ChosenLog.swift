@@ -14,10 +14,10 @@ package struct ChosenLog: Sendable {
 
     var lastSlot: Slot { Slot(UInt64(entries.count)) }
 
-    /// A restored group goes on behind `origin`, without the sessions of the former one.
-    mutating func restore(at origin: Slot) {
-        entries = Array(entries.prefix(Int(origin.rawValue)))
-        self.origin = origin
+    /// A restored group goes on behind `cut` and the backup's own entries, without the sessions of the former one.
+    mutating func restore(at cut: Slot, adding added: [Entry]) {
+        entries = Array(entries.prefix(Int(cut.rawValue))) + added
+        origin = cut.advanced(by: added.count)
         replay = LogReplay(origin: origin)
     }
 

@@ -36,9 +36,9 @@ struct Votes {
     init(alpha: Int) { self.alpha = alpha }
 
     /// A new group begins behind `origin`, with what the former one had chosen up to there.
-    mutating func restore(at origin: Slot) {
-        slots = slots.prefix(Int(origin.rawValue)).map { SlotVotes(chosen: $0.chosen) }
-        (configurations, promisers, chosenUpTo) = ([], [:], origin)
+    mutating func restore(at cut: Slot, adding added: [Entry]) {
+        slots = (slots.prefix(Int(cut.rawValue)).map(\.chosen) + added).map { SlotVotes(chosen: $0) }
+        (configurations, promisers, chosenUpTo) = ([], [:], cut.advanced(by: added.count))
     }
 
     func isChosen(_ row: SlottedEntry) -> Bool { chosen(at: row.slot)?.hasValue(of: row.entry) ?? false }

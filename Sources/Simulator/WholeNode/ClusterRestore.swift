@@ -1,14 +1,13 @@
-import Node
 import FaultVFS
+import Node
 import Operator
 import Paxos
-import RESP
 import Replica
 import Sharding
 import Storage
 
-/// Does what `decree backup` and `decree restore` do: copies each shard's table over a client connection, and makes a new cluster from the
-/// copies. Clients wait meanwhile, so that the backup has every acknowledged write. They go on with the new cluster.
+/// Does what `decree backup` and `decree restore` do: takes a backup, and makes a new cluster from its files. Clients wait meanwhile, so that
+/// the backup has every acknowledged write. They go on with the new cluster.
 struct ClusterRestore {
     let admin: Operator
     let program: Program
@@ -22,16 +21,15 @@ struct ClusterRestore {
         try admin.insist("not every node has the map") { simulation.nodes.allSatisfy { $0.epoch == whole.epoch } }
         whole.holdsClients = true
         try program.sleep { whole.requestsUnderWay == 0 }
-        var backups: [[UInt8]] = []
-        for shard in map.shards { backups.append(try backUp(shard, of: map)) }
+        let files: [SimulatedBackup.File] = try backUp(map)
         for node in simulation.nodes {
             node.isAway = true
             node.stop(power: false)
         }
         // Nothing of the former cluster is on its way after this time.
         try program.sleep(.milliseconds(3_000))
-        simulation.forget(group: simulation.ordinal(of: ClusterDescription.mapID), after: .none)
-        for (shard, backup) in zip(map.shards, backups) { try restore(shard, of: map, from: backup) }
+        simulation.forget(group: simulation.ordinal(of: ClusterDescription.mapID), after: .none, adding: [])
+        for (shard, file) in zip(map.shards, files) { try restore(shard, of: map, from: file) }
         (whole.isRestored, whole.holdsClients) = (true, false)
         simulation.count("cluster restored")
         for node in simulation.nodes {
@@ -40,39 +38,31 @@ struct ClusterRestore {
         }
     }
 
-    private func backUp(_ shard: ShardDescription, of map: ClusterDescription) throws -> [UInt8] {
-        let chosen = simulation.chosen[simulation.ordinal(of: shard.id)].entries.count
-        var bytes: [UInt8] = []
-        try admin.insist("no node gives a snapshot of \(shard.name)") {
-            let node = simulation.node(program.random.pick(map.nodes(of: shard).filter { !shard.witnesses.contains($0) }))
-            guard case .success(.array(let offer)) = try admin.ask(node, ["SNAPSHOT", shard.name]), let slot = offer[0].number,
-                slot >= max(chosen, 1)
-            else { return false }
-            bytes = []
-            while bytes.count < offer[1].number ?? 0 {
-                guard case .success(.bulk(let piece)) = try admin.ask(node, ["SNAPSHOT", "READ", shard.name, "\(slot)", "\(bytes.count)"]),
-                    !piece.isEmpty
-                else { return false }
-                bytes += piece
-            }
-            return true
+    /// The only shard of a cluster may be copied from a node that is behind.
+    private func backUp(_ map: ClusterDescription) throws -> [SimulatedBackup.File] {
+        let chosen: [Slot] = map.shards.map { simulation.chosen[simulation.ordinal(of: $0.id)].lastSlot }
+        var files: [SimulatedBackup.File] = []
+        try admin.insist("decree backup fails") {
+            files = try SimulatedBackup(program: program).take() ?? []
+            return files.count == chosen.count && zip(files, chosen).allSatisfy { $0.copy.cut >= $1 }
         }
-        return bytes
+        return files
     }
 
-    private func restore(_ shard: ShardDescription, of map: ClusterDescription, from backup: [UInt8]) throws {
+    private func restore(_ shard: ShardDescription, of map: ClusterDescription, from file: SimulatedBackup.File) throws {
         let ordinal = simulation.ordinal(of: shard.id)
         for node in simulation.nodes { node.removeReplica(ordinal) }
-        var origin = Slot.none
         for node in map.nodes(of: shard).map(simulation.node) {
+            let origin: Slot
             do {
                 node.disk.setCapacity(bytes: nil)
-                origin = try node.withOfflineAccess("restoring") { try restore(shard, from: backup, at: node, $0) }
+                origin = try node.withOfflineAccess("restoring") { try restore(shard, from: file.bytes, at: node, $0) }
             } catch {
                 try program.fail("restore: \(shard.name) can't be restored at \(node.id): \(error)")
             }
+            try program.expect(origin == file.copy.slot, "restore: \(shard.name) begins at slot \(origin), not \(file.copy.slot)")
         }
-        simulation.forget(group: ordinal, after: origin)
+        simulation.forget(group: ordinal, after: file.copy.cut, adding: file.copy.added.map(\.entry))
     }
 
     private func restore(_ shard: ShardDescription, from backup: [UInt8], at node: SimulatedNode, _ vfs: FaultVFS) throws -> Slot {
@@ -89,12 +79,12 @@ struct ClusterRestore {
 }
 
 extension Simulation {
-    /// A new group begins with the table that the former one had at `origin`. Without an origin it begins empty.
-    fileprivate func forget(group ordinal: Int, after origin: Slot) {
-        if origin == .none { for node in nodes { node.removeReplica(ordinal) } }
-        chosen[ordinal].restore(at: origin)
+    /// A new group begins with the former one's log up to `cut`, and the backup's own entries. Without a cut it begins empty.
+    fileprivate func forget(group ordinal: Int, after cut: Slot, adding added: [Entry]) {
+        if cut == .none { for node in nodes { node.removeReplica(ordinal) } }
+        chosen[ordinal].restore(at: cut, adding: added)
         tableHashes[ordinal] = TableHashCheck()
-        votes[ordinal].restore(at: origin)
+        votes[ordinal].restore(at: cut, adding: added)
         leases[ordinal] = LeaseCheck(clocks: nodes.map(\.clock))
     }
 }

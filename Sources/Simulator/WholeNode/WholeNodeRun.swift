@@ -58,6 +58,7 @@ final class WholeNodeRun {
         startClient("loader") { [unowned self] in try loadScripts($0) }
         for workload in workloads { workload.start() }
         let applying = start("operator") { try Operator($0).run() }
+        let backingUp: [Program] = options.seed >= 10_000 && options.seed.isMultiple(of: 3) ? [startBackups(while: applying)] : []
         faults.start()
         simulation.run(for: load)
         // A second split or a restore comes late in the plan, and would meet no fault otherwise.
@@ -69,7 +70,7 @@ final class WholeNodeRun {
         faultsEndedAt = simulation.now
         // Splits and moves have to end beside the load, unless the seed has drawn queues that the load fills.
         simulation.isUnderLoad = simulation.limits.hasUsualQueues
-        finish([applying])
+        finish([applying] + backingUp)
         simulation.isUnderLoad = false
         finish(clients)
         if random.isTrue(perMille: 200) { finish([start("restarter") { [unowned self] in try restartEachNode($0) }]) }
@@ -100,6 +101,11 @@ final class WholeNodeRun {
     /// `body` has to return soon after the load has ended.
     func startClient(_ name: String, count: Int = 1, _ body: @escaping (Program) throws -> Void) {
         for _ in 0..<count { clients.append(start(name, body)) }
+    }
+
+    private func startBackups(while applying: Program) -> Program {
+        BackupsUnderLoad(whole: self).startClients()
+        return start("backup") { try BackupsUnderLoad(whole: $0.run).run($0, while: applying) }
     }
 
     private func loadScripts(_ program: Program) throws {

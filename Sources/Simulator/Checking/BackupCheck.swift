@@ -1,0 +1,83 @@
+import Node
+import Operator
+import Paxos
+import Rows
+import ShardState
+import Sharding
+import Storage
+
+/// Judges a backup by the whole history of the logs, which `decree backup` does not have. It shares no rule with `BackupCut`.
+struct BackupCheck {
+    /// What the entries of one file have done since slot 1.
+    private struct History {
+        var table: ReferenceTable = ReferenceTable()
+        var prepared: [TransactionID: OpenTransaction] = [:]
+        var committed: Set<TransactionID> = []
+    }
+
+    private let simulation: Simulation
+    private let copies: [ShardCopies.Copy]
+    /// By the ordinal of a group: what was applied somewhere when the backup began.
+    private let chosenBefore: [Slot]
+
+    init(_ simulation: Simulation, _ copies: [ShardCopies.Copy], chosenBefore: [Slot]) {
+        (self.simulation, self.copies, self.chosenBefore) = (simulation, copies, chosenBefore)
+    }
+
+    /// A backup may get an entry before any table has applied it.
+    var hasLogs: Bool { copies.allSatisfy { simulation.chosen[ordinal($0.shard.name)].lastSlot >= $0.cut } }
+
+    func problem(_ medium: StorageMedium, path: (_ shard: String) -> String) throws -> String? {
+        var histories: [String: History] = [:]
+        for copy in copies {
+            let (name, history): (String, History) = (copy.shard.name, try history(of: copy))
+            let contents: TableContents = try TableContents(path: path(name), vfs: medium.vfs ?? "")
+            guard contents.appliedUpTo == copy.slot else { return "backups: \(name) is at slot \(contents.appliedUpTo), not \(copy.slot)" }
+            if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
+            // The only shard of a cluster is copied as it is.
+            guard copies.count > 1 else { return nil }
+            let parts: [OpenTransaction] = try BackupTable(path: path(name), medium: medium).parts()
+            guard parts.isEmpty, history.table.machine.deferred.isIdle else { return "backups: \(name) has locks or unfinished commands" }
+            guard copy.cut >= chosenBefore[ordinal(name)] else {
+                return "backups: \(name) ends at slot \(copy.cut), and \(chosenBefore[ordinal(name)]) were applied before the backup"
+            }
+            histories[name] = history
+        }
+        if copies.contains(where: { !$0.added.isEmpty }) { simulation.count("backup with decisions") }
+        return copies.lazy.compactMap { problem(in: $0.shard.name, histories) }.first
+    }
+
+    private func problem(in shard: String, _ histories: [String: History]) -> String? {
+        for (id, part) in histories[shard]?.prepared.sorted(by: { $0.key < $1.key }) ?? [] {
+            let all: [String] = part.participants.map(\.shard)
+            let committed: [String] = all.filter { histories[$0]?.committed.contains(id) ?? false }
+            guard committed.count < all.count else { continue }
+            if !committed.isEmpty { return "backups: transaction \(id) of \(all) is only in \(committed)" }
+            // Its client may have been answered then.
+            let wasPrepared: Bool = all.allSatisfy { name in
+                histories[name]?.prepared[id].map { Slot($0.slot) <= chosenBefore[ordinal(name)] } ?? false
+            }
+            if wasPrepared { return "backups: transaction \(id) is missing, and \(all) had prepared it before the backup" }
+        }
+        return nil
+    }
+
+    private func history(of copy: ShardCopies.Copy) throws -> History {
+        let log: ChosenLog = simulation.chosen[ordinal(copy.shard.name)]
+        var (table, history): (ReferenceTable, History) = (ReferenceTable(), History())
+        for (index, entry) in (log.entries.prefix(Int(copy.cut.rawValue)) + copy.added.map(\.entry)).enumerated() {
+            if let entry, case .command(let bytes) = entry.content {
+                try table.apply(try SessionCommand(bytes: bytes), slot: UInt64(index + 1), stamp: entry.stamp.rawValue) { turn, _ in
+                    guard case .part(let id, let part?) = turn else { return }
+                    if part.isUndecided { history.prepared[id] = part }
+                    if part.state == .committed { history.committed.insert(id) }
+                }
+            }
+            if index + 1 == log.origin.rawValue { table.forgetSessions() }
+        }
+        history.table = table
+        return history
+    }
+
+    private func ordinal(_ shard: String) -> Int { simulation.ordinal(of: ShardID(name: shard)) }
+}

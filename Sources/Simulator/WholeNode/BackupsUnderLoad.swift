@@ -1,0 +1,38 @@
+import Paxos
+
+/// Takes one backup after the other, beside all faults and changes, and beside clients that keep transactions across shards open.
+struct BackupsUnderLoad {
+    let whole: WholeNodeRun
+
+    /// So many have to succeed once the cluster has all its shards.
+    private static let lastCount: Int = 3
+
+    func startClients() {
+        let space: Keyspace = Keyspace(run: whole, family: 0, database: 0, name: "backups")
+        whole.startClient(space.name, count: 3) { program in
+            let connection: ClientConnection = space.connection(program)
+            try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
+            while program.simulation.isUnderLoad {
+                let families: [Int] = Array(0..<space.run.plan.familyCount).shuffled(using: &program.random)
+                let keys: [String] = families.prefix(program.random.pick([2, 2, 3])).map {
+                    space.key("\(program.random.below(4))", family: $0)
+                }
+                _ = try connection.send(Request(.transaction, keys: keys, keys.map { ["INCR", $0] }))
+                try program.sleep(milliseconds: 5...60)
+            }
+        }
+    }
+
+    func run(_ program: Program, while applying: Program) throws {
+        let backup: SimulatedBackup = SimulatedBackup(program: program)
+        while !applying.isFinished {
+            try program.sleep(milliseconds: 200...1_500)
+            if try backup.take() != nil { program.simulation.count("backup under load") }
+        }
+        let admin: Operator = Operator(program)
+        for _ in 0..<Self.lastCount {
+            try admin.insist("decree backup fails") { try backup.take() != nil }
+            program.simulation.count("backup under load")
+        }
+    }
+}

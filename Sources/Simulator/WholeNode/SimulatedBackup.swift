@@ -1,0 +1,90 @@
+import ClusterFile
+import FaultVFS
+import Node
+import Operator
+import Paxos
+import RESP
+import Sharding
+import Storage
+
+/// Takes a backup with the production `ShardCopies`, over client connections and onto a disk of its own. `BackupCheck` judges it.
+struct SimulatedBackup: BackupSource {
+    struct File {
+        let copy: ShardCopies.Copy
+        let bytes: [UInt8]
+    }
+
+    let program: Program
+
+    /// A replica that is removed meanwhile never answers. The real limit would outlast a run.
+    private static let answerSecondsMax: Int = 5
+
+    private var simulation: Simulation { program.simulation }
+    private var map: ClusterDescription { program.run.plan.maps[program.run.epoch] }
+
+    /// One file for each shard. Nil if `decree backup` gives up and says so, or if the cluster was restored meanwhile.
+    func take() throws -> [File]? {
+        let (wasRestored, chosenBefore): (Bool, [Slot]) = (program.run.isRestored, simulation.chosen.map(\.lastSlot))
+        let vfs: FaultVFS = FaultVFS(name: "\(simulation.name)-backup-\(program.name)", disk: SimulatedDisk(seed: 0))
+        defer { vfs.unregister() }
+        do {
+            try vfs.register()
+            let files: SimulatedFiles = SimulatedFiles(process: vfs.process)
+            try files.makeDirectory("/backup")
+            let medium: StorageMedium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage)
+            let endpoint: String = program.random.pick(map.nodes).client.description
+            let copies: [ShardCopies.Copy] = try ShardCopies(self, try status(), endpoint: endpoint, medium: medium, path: Self.path).take()
+            let check: BackupCheck = BackupCheck(simulation, copies, chosenBefore: chosenBefore)
+            try program.sleep { check.hasLogs || program.run.isRestored != wasRestored }
+            guard program.run.isRestored == wasRestored, !copies.isEmpty else { return nil }
+            if let problem = try check.problem(medium, path: Self.path) { try program.fail(problem) }
+            return try copies.map { copy in
+                let path: String = Self.path(copy.shard.name)
+                return File(copy: copy, bytes: try files.read(path, at: 0, count: Int(try files.byteCount(of: path) ?? 0)))
+            }
+        } catch let ended as Program.Ended {
+            throw ended
+        } catch {
+            simulation.note("\(program.name) gets no backup: \(error)")
+            if (error as? ExitFailure)?.isUnavailable == true || program.run.isRestored != wasRestored { return nil }
+            try program.fail("backups: \(error)")
+        }
+    }
+
+    private static func path(_ shard: String) -> String { "/backup/\(shard).sqlite" }
+
+    // MARK: BackupSource
+
+    var milliseconds: Int64 { program.now.nanoseconds / 1_000_000 }
+
+    func status() throws -> ClusterStatus {
+        try ClusterStatus.gather(map) { node, _ in
+            try program.sleep(milliseconds: 0...10)
+            return simulation.node(node.id).activeLife?.host.map { .success($0.status) } ?? .failure(QueryError("no answer"))
+        }
+    }
+
+    func ask(_ client: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
+        // Transactions begin and end between two requests, so that the shards' snapshots and ends are of different moments.
+        if words[1] != "READ" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }
+        guard let node = map.nodes.first(where: { $0.client.description == client }), let life = simulation.node(node.id).life else {
+            return .failure(QueryError("no connection"))
+        }
+        let socket: ClientSocket = ClientSocket(to: life) { [weak program] in program?.wake() }
+        defer { socket.close() }
+        socket.awaitsReplies = true
+        socket.send(Reply.request(["DECREE"] + words), &program.random)
+        for _ in 0..<min(seconds, Self.answerSecondsMax) {
+            if try program.wait(atMost: .milliseconds(1_000), until: { !socket.replies.isEmpty || !socket.isOpen || socket.isOrphaned }) {
+                break
+            }
+            try meanwhile()
+        }
+        guard let reply = socket.replies.first else { return .failure(QueryError("no answer")) }
+        return reply.errorText.map { .failure(QueryError($0, isAnswer: true)) } ?? .success(reply)
+    }
+
+    func pause() throws { try program.sleep(.milliseconds(100)) }
+
+    func report(_ line: String) { simulation.note("decree backup says: \(line)") }
+}
