@@ -46,10 +46,12 @@ extension ClusterStatus {
     static let keysAreMoving = ExitFailure.unavailable(
         "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply is through")
 
-    /// The shards that have received keys from others. Throws while keys are moving.
-    func shardsWithMovedKeys() throws(ExitFailure) -> Set<String> {
-        let moves = nodes.flatMap { node in node.status?.shards.flatMap { $0.keyMoves ?? [] } ?? [] }
-        guard moves.allSatisfy(\.isOver) else { throw Self.keysAreMoving }
-        return Set(moves.map(\.shard))
+    /// Names the splits and merges that have ended. Throws while keys are moving.
+    func endedKeyMoves() throws(ExitFailure) -> Set<String> {
+        let moves: [(source: String, move: StatusDocument.KeyMove)] = nodes.flatMap { $0.status?.shards ?? [] }.flatMap { shard in
+            (shard.keyMoves ?? []).map { (shard.name, $0) }
+        }
+        guard moves.allSatisfy(\.move.isOver) else { throw Self.keysAreMoving }
+        return Set(moves.map { "\($0.source) \($0.move.isMerge == true ? "into" : "to") \($0.move.shard)" })
     }
 }

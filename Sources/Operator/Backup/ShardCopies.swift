@@ -42,7 +42,7 @@ package final class ShardCopies {
     package func take(needsLeaders: Bool = true) throws -> [Copy] {
         defer { delete(["-log", "-wal", "-shm", "-journal"]) }
         do {
-            let moved: Set<String> = try status.shardsWithMovedKeys()
+            let moved: Set<String> = try status.endedKeyMoves()
             var copies: [Copy] = try status.newestShards.map(copySnapshot)
             let ends: [RollForward.Shard] = try fetchLogs(needsLeaders: needsLeaders)
             // The status comes before the long part: a later change can't be in the files.
@@ -138,8 +138,8 @@ package final class ShardCopies {
     // MARK: Finishing
 
     private func check(_ last: ClusterStatus, movedBefore moved: Set<String>) throws(ExitFailure) {
-        let hasNewShard: Bool = last.shardNames.count > status.shardNames.count
-        guard try last.shardsWithMovedKeys().isSubset(of: moved), !hasNewShard else { throw ClusterStatus.keysAreMoving }
+        let hasNewShard: Bool = !Set(last.shardNames).isSubset(of: status.shardNames)
+        guard try last.endedKeyMoves().isSubset(of: moved), !hasNewShard else { throw ClusterStatus.keysAreMoving }
         guard status.shardNames.count > 1, let shard = status.shardNames.first(where: { logs[$0] == nil && last.takesTransactions($0) })
         else { return }
         throw .unavailable("\(shard) was upgraded during the backup, which may lack parts of its transactions: run this again")

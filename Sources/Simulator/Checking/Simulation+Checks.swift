@@ -28,7 +28,10 @@ extension Simulation {
                 clockErrorPerMille: clocksKeptBoundSince == .zero ? 20 : 310)
             problems += calls.linearizability()
             problems += expiryProblems(ofShard: ordinal)
-            problems += queues[ordinal].problems(try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot))
+            // Whole nodes have `JobWorkload` instead.
+            if !options.isWholeNode {
+                problems += queues[ordinal].problems(try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot))
+            }
             checkFilesAtEnd(ofShard: ordinal)
             for problem in problems { fail("\(problem) [\(shard)]") }
         }
