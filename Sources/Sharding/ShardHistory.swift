@@ -123,7 +123,8 @@ package struct ShardHistory: Hashable, Sendable {
     package var routes: [Stretch] {
         stretches.reduce(into: []) { routes, stretch in
             let holders: [ShardID] = stretch.holders.reversed().prefix { self[$0]?.isRemoved == false }.reversed()
-            guard let last = routes.last, last.holders == holders else {
+            // A split and a merge may lead from the same shard to the same other one, at different times.
+            guard let last = routes.last, last.holders == holders, holders.count == 1 else {
                 return routes.append(Stretch(keys: stretch.keys, holders: holders))
             }
             routes[routes.count - 1].keys = KeyRange(lower: last.keys.lower, upper: stretch.keys.upper)

@@ -22,10 +22,10 @@ import Testing
     }
 
     @Test func eachKeyHasOneWay() throws {
-        #expect(try ways(Self.merged) == ["* ab"])
-        #expect(try ways(Self.splitAgain) == ["..g ab", "g.. abc"])
-        #expect(try ways(Self.removed) == ["..g b", "g.. bc"])
-        #expect(try ways(Self.boundaryMoved) == ["..d b", "d..g bdc", "g.. bc"])
+        #expect(try ways(Self.merged) == ["..m ab", "m.. ab"])
+        #expect(try ways(Self.splitAgain) == ["..g ab", "g..m abc", "m.. abc"])
+        #expect(try ways(Self.removed) == ["..g b", "g..m bc", "m.. bc"])
+        #expect(try ways(Self.boundaryMoved) == ["..d b", "d..g bdc", "g..m bc", "m.. bc"])
         let moved = try cluster(Self.boundaryMoved)
         #expect(moved.shards.map(\.name) == ["b", "d", "c"])
         #expect(["a", "e", "z"].map { moved.ordinal(owning: Array($0.utf8)) } == [0, 2, 2])

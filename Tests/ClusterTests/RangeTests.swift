@@ -25,6 +25,16 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(2))) func aNodesOwnFileRemovesNoShard() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: Self.apart)) { cluster in
+            try cluster.serve(Self.apart, writing: "a")
+            _ = cluster.terminate(cluster.nodes[0])
+            let removed = "  low: { keys: ..m, into: high, removed: true }\n  high: { keys: '*' }"
+            try cluster.expectRefusal(of: removed, "low has a replica here, and may have keys")
+            try cluster.serve(Self.apart, reading: "a")
+        }
+    }
+
     @Test(.timeLimit(.minutes(2))) func rangesMayChangeWhereNoKeyIsAffected() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.whole)) { cluster in
             let node = cluster.nodes[0]

@@ -77,7 +77,8 @@ import Testing
         #expect(next == (isPrepared ? .failed(.locked) : .integer(0)))
     }
 
-    @Test mutating func aShardTakesNoKeysBeforeItsOwnOrOverThem() throws {
+    @Test mutating func aShardTakesOnlyKeysThatAdjoinItsOwn() throws {
+        #expect(try high.run(step(.prepare(attempt: 5, KeyBounds(lower: [], upper: bytes("g"))))) == .failed(.keysElsewhere))
         #expect(try high.run(step(.prepare(attempt: 5, KeyBounds(lower: [], upper: bytes("n"))))) == .failed(.keysElsewhere))
         var waiting = try Shard()
         try waiting.run(.transfer(.claim(KeyBounds(lower: bytes("m"), upper: nil), isAwaited: true)))

@@ -18,7 +18,7 @@ struct SplitDriver: Hashable {
     private var isHandedOver = false
 
     private static let receiver: UInt32 = 2
-    static let bounds = KeyBounds(lower: Array("m".utf8), upper: nil)
+    static let bounds = KeyBounds(lower: Array("m".utf8), upper: Array("x".utf8))
 
     init(attempt: UInt64, isMerge: Bool) { (self.attempt, self.isMerge) = (attempt, isMerge) }
 

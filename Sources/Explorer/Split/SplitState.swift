@@ -21,7 +21,7 @@ struct SplitState: LogState {
     }
 
     static let movingKeys = ["m", "n"]
-    private static let stayingKey = "a"
+    private static let stayingKey = "y"
 
     private var former = SplitShard()
     private var new = SplitShard()
@@ -40,7 +40,7 @@ struct SplitState: LogState {
         (writesLeft, self.isMerge, isNewAsked) = (writes, isMerge, isMerge)
         if isMerge {
             try former.apply(.transfer(.claim(SplitDriver.bounds, isAwaited: false)))
-            try new.apply(.transfer(.claim(KeyBounds(lower: [], upper: SplitDriver.bounds.lower), isAwaited: false)))
+            try new.apply(.transfer(.claim(KeyBounds(lower: SplitDriver.bounds.upper ?? [], upper: nil), isAwaited: false)))
         }
         _ = try write(Self.stayingKey, [0], isToNew: isMerge)
         _ = try write(Self.movingKeys[0], [0], isToNew: false)

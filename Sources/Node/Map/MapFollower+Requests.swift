@@ -22,6 +22,7 @@ extension MapFollower {
                     throw .configuration("this node runs inside another program, whose files it leaves alone: use decree apply")
                 }
                 let file = try ParsedFile(text: text)
+                try configuration.checkRemovals(in: file.cluster)
                 try await adopt(try configuration.changed(to: file), edit: file)
                 restartIfNeeded()
                 return .done

@@ -23,6 +23,17 @@ struct NodeConfiguration: Sendable {
             cluster = try rows.cluster(source: "\(MapCopy.path(directory)) with the edits of \(path)").withAccess(of: file.cluster)
         }
         node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
+        try checkRemovals(in: cluster)
+    }
+
+    /// Only `decree apply` makes sure that a shard has no keys left. So the map has to remove a shard before a node's own file may.
+    func checkRemovals(in next: ClusterDescription) throws(ExitFailure) {
+        let kept: [ShardDescription] = next.removedShards.filter { ReplicaPaths.isReplica("\(directory)/\($0.folder)") }
+        guard !kept.isEmpty else { return }
+        let agreed: [ShardDescription] = (try? copy?.map.rows.cluster(source: "the map"))?.removedShards ?? []
+        guard let shard = kept.first(where: { shard in !agreed.contains { $0.id == shard.id } }) else { return }
+        throw .configuration(
+            "\(shard.name) has a replica here, and may have keys: take its removed: out of this node's file, and let decree apply write it")
     }
 
     /// For `DECREE CONFIG`.

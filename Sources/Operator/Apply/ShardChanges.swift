@@ -68,12 +68,13 @@ package struct ShardChanges {
 
     // MARK: What is left to do
 
-    /// In an order in which they can end. A shard's merge comes after the splits that it takes part in.
+    /// In an order in which they can end. A shard gets its own keys first, and then those next to them.
     package func keyMoves(_ status: ClusterStatus) -> [KeyMove] {
         let splits: [KeyMove] = cluster.shards.compactMap { KeyMove(splitOff: $0, of: cluster, status) }
         let merges: [KeyMove] = cluster.shards.compactMap { KeyMove(merging: $0, of: cluster, status) }
         let ordinals: [String: Int] = Dictionary(uniqueKeysWithValues: zip(cluster.shards.map(\.name), cluster.shards.indices))
-        return merges.isEmpty ? splits : (splits + merges).sorted { ordinals[$0.source] ?? 0 < ordinals[$1.source] ?? 0 }
+        func rank(_ move: KeyMove) -> (Int, Int) { (ordinals[move.receiver] ?? 0, move.isMerge ? -(ordinals[move.source] ?? 0) : .min) }
+        return (splits + merges).sorted { rank($0) < rank($1) }
     }
 
     package func moves(_ status: ClusterStatus) -> [ReplicaMove] {

@@ -7,9 +7,12 @@ package import Sharding
 package struct ShardRemovals {
     private let running: ClusterDescription
     private let shards: [ShardDescription]
+    /// Merged shards that `running` has removed already.
+    private let earlier: [ShardDescription]
 
     package init(from running: ClusterDescription, to next: ClusterDescription) {
         self.running = running
+        earlier = running.removedShards.filter { !$0.isCalledOff }
         shards = next.removedShards.filter { shard in !running.removedShards.contains { $0.id == shard.id } }
     }
 
@@ -21,6 +24,10 @@ package struct ShardRemovals {
 
     /// Why a merged shard can't be removed yet. Nil if all can.
     package func obstacle(_ status: ClusterStatus) -> String? {
+        // `running` may be the edited file of a node that has no replica of the shard.
+        for shard in earlier where KeyMove(merging: shard, of: running, status)?.leader != nil {
+            return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
+        }
         for shard in shards where !shard.isCalledOff {
             let advice: String = "run decree apply without its removed: first"
             guard let known = running.shards.first(where: { $0.id == shard.id }), known.target == shard.target else {

@@ -107,7 +107,7 @@ final class KeySenders {
         sender.start()
         switch refusal {
         case .shardNotEmpty?: return .error("\(sender.receiver.name) has keys of its own: keys can only move to a shard that has none")
-        case .keysElsewhere? where sender.access.isMerge: return .progress("waits until both shards have got their own keys")
+        case .keysElsewhere? where sender.access.isMerge: return .progress("waits for the keys that have to move first")
         case .keysElsewhere?: return .error("the shard that \(sender.receiver.name) names after 'from' does not have its keys")
         default: break
         }

@@ -92,7 +92,8 @@ final class SpanningView: SpanningRows {
             }
         case .scan(let cursor, let count, let pattern, let kind, let database):
             scan(
-                from: ScanCursor(rawValue: cursor), { .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database) },
+                from: ScanCursor(rawValue: cursor), count: count,
+                { .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database) },
                 completion)
         case .randomKey(let seed, _):
             list(query, in: layout.ranges) { outcomes in
@@ -115,16 +116,21 @@ final class SpanningView: SpanningRows {
         }
     }
 
-    /// The keys of a shard that has not got them yet come with those of its source.
-    private func scan(from cursor: ScanCursor, _ page: (UInt64) -> Query, _ completion: @escaping (Outcome?) -> Void) {
-        guard let step = ScanStep(at: cursor, in: layout.cluster) else { return completion(.page(next: 0, keys: [])) }
+    /// A page goes on into the next shard, as it would if there were only one. The keys of a shard that has not got them yet come with those of
+    /// its source.
+    private func scan(
+        from start: ScanCursor, count: Int, found: [Key] = [], _ page: @escaping (UInt64) -> Query,
+        _ completion: @escaping (Outcome?) -> Void
+    ) {
+        guard let step = ScanStep(at: start, in: layout.cluster) else { return completion(.page(next: 0, keys: found)) }
         let name: String = layout.cluster.shards[step.ordinal].name
-        list(page(step.after), in: layout.ranges.filter { $0.key == name }) { outcomes in
+        list(page(step.after), in: layout.ranges.filter { $0.key == name }) { [self] outcomes in
             guard let outcomes else { return completion(nil) }
-            guard case .page(let next, let keys)? = outcomes.first else {
-                return completion(.page(next: step.cursor(next: 0) ?? 0, keys: []))
-            }
-            completion(.page(next: step.cursor(next: next) ?? 0, keys: keys))
+            var (next, keys): (UInt64, [Key]) = (0, found)
+            if case .page(let own, let more)? = outcomes.first { (next, keys) = (own, found + more) }
+            let cursor: UInt64 = step.cursor(next: next) ?? 0
+            guard next == 0, cursor != 0, keys.count < count else { return completion(.page(next: cursor, keys: keys)) }
+            scan(from: ScanCursor(rawValue: cursor), count: count, found: keys, page, completion)
         }
     }
 

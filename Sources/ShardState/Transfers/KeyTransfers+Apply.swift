@@ -80,10 +80,9 @@ extension KeyTransfers {
         let existing: KeyTransfer? = self[link]
         if existing?.hasArrived == true { return .integer(1) }
         guard attempt > existing?.attempt ?? 0 else { return .failed(.transferOutdated) }
-        // A split would still empty this shard, and the copy would overwrite keys that are the shard's own.
-        guard incoming?.hasArrived == true, !all.contains(where: { $0.link != link && $0.receiver == nil && $0.keys.overlaps(keys) }) else {
-            return .failed(.keysElsewhere)
-        }
+        // A split would still empty this shard. And its keys must have no gap: a command with a pattern names only the two ends of its range.
+        let lowest: [UInt8]? = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
+        guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
         var copy: KeyTransfer.Copy = KeyTransfer.Copy()
         (copy.rowsBefore, copy.sizes) = (existing?.copy.rowsBefore ?? largestID, Array(repeating: 0, count: Database.count))
         self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)

@@ -61,6 +61,7 @@ final class ClientConnection {
             return requests.map { _ in Response(fate: .refused, error: "no connection", sentAt: program.now, answeredAt: program.now) }
         }
         let (sentAt, surroundings) = (program.now, requests.map(surroundings))
+        let epoch: Int? = node?.epoch
         let sent = requests.map { $0.sent(hash: program.run.scriptHash ?? "") }
         socket.send(zip(requests, sent).flatMap { request, commands in commands.flatMap(request.bytes) }, &program.random)
         for request in requests { simulation.note("\(program.name) sends \(text(of: request))") }
@@ -68,6 +69,11 @@ final class ClientConnection {
         for (index, request) in requests.enumerated() {
             let replies = try read(sent[index].count, socket, allowing: stepTime(of: request)) { "\(text(of: request))" }
             let response = try response(to: request, replies, sentAt: sentAt)
+            // A node with the newest map knows every shard that a key may be in. A script may use other keys than it names.
+            let isLost: Bool = response.error?.hasPrefix("TRYAGAIN") == true && request.way == .plain && request.keys.count == 1
+            try program.expect(
+                !isLost || epoch != program.run.epoch || request.allFeatures.contains(where: [.script, .function, .computed].contains),
+                "routes: \(text(of: request)) is sent to a shard that does not have its key")
             simulation.note("\(program.name) gets \(response.error ?? "\(response.fate) \(response.values.flatMap(\.words))")")
             program.run.record(request, response, features + surroundings[index] + (requests.count > 1 ? [.pipeline] : []))
             responses.append(response)
