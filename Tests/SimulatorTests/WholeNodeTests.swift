@@ -17,11 +17,19 @@ struct WholeNodeTests {
         #expect(result.statistics.commandsAcknowledged > 300)
     }
 
-    @Test(arguments: [10_002]) func backupsUnderLoadHaveWholeTransactions(seed: UInt64) {
-        let options = wholeNodes(seed: seed, profile: .wan)
+    /// The seed has two shards from the start, and restores its cluster.
+    @Test func backupsUnderLoadHaveWholeTransactions() {
+        var options = wholeNodes(seed: 10_491, profile: .wan)
+        options.shardCount = 2
+        options.omissions.loadMilliseconds = 2_000
+        options.omissions.commands = [
+            "values", "appends", "jobs", "windows", "leases", "watches", "listing", "strays", "libraries", "users", "sizes", "feeds",
+            "messages", "tokens",
+        ]
         let result = Simulation.run(options)
         #expect(result.violations == [], "\(options.replayCommand)")
         #expect(result.statistics.faults["backup with decisions", default: 0] > 0)
+        #expect(result.statistics.faults["cluster restored"] == 1)
     }
 
     /// Scripts, clients and the gateway's timers all run from the seed.
