@@ -27,7 +27,8 @@ final class BackupRequests {
     /// Slots from which a backup will need the log.
     var neededSlots: [Slot] { holds.neededSlots(at: replica.timing.now) + making.values }
 
-    private var tooMany: AdministrationReply { .busy("\(shard) is making or reading other snapshots or logs; try again") }
+    private var tooMany: AdministrationReply { .busy("\(shard) is making or reading other snapshots; try again") }
+    private var logIsBusy: AdministrationReply { .busy("other backups are reading the log of \(shard); try again") }
 
     func makeSnapshot(completion: @escaping (AdministrationReply) -> Void) {
         let none: AdministrationReply = .unavailable(
@@ -58,7 +59,7 @@ final class BackupRequests {
 
     /// A deposed leader would name too early an end. So the answer waits for a linearizable read.
     func findEnd(completion: @escaping (AdministrationReply) -> Void) {
-        guard ends.count < Self.requestsMax else { return completion(tooMany) }
+        guard ends.count < Self.requestsMax else { return completion(logIsBusy) }
         lastToken += 1
         let id: QueryID = QueryID(node: Self.reader, token: lastToken)
         ends[id] = completion
@@ -81,7 +82,7 @@ final class BackupRequests {
     }
 
     func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
-        guard logReadCount < Self.requestsMax else { return completion(tooMany) }
+        guard logReadCount < Self.requestsMax else { return completion(logIsBusy) }
         holds.keep(from: slot, at: replica.timing.now)
         // Beyond this slot the ledger may still have a value that was not chosen.
         let last: Slot = replica.group.handedUpTo
