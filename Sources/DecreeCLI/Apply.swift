@@ -25,6 +25,8 @@ struct Apply: ParsableCommand {
 
     func run() throws {
         var change = try ClusterChange(configurationPath: config, access: login.access(endpoint: ""), epoch: epoch, waitSeconds: wait)
-        if try change.showPlan(), !plan { try change.run() }
+        let hasWork: Bool = try change.showPlan()
+        guard !plan else { return }
+        if hasWork { try change.run() } else { change.deleteRemovedShards() }
     }
 }

@@ -41,9 +41,11 @@ extension ClusterTests {
                 cluster.expect(Deadline(60).wait { cluster.status(away)?.shards.count == 1 }, "the node that was away keeps its map")
                 try expectAllKeys(at: away, "after the removal")
 
+                try cluster.apply(shards: removed + joined)
+                cluster.expect(!FileManager.default.fileExists(atPath: cluster.data(of: away) + "/shard1"), "a replica is left")
+
                 let split = removed + "  shard2: { keys: a..a:5 }\n  third: { keys: a:5..c, from: shard2 }"
                 try cluster.apply(shards: split)
-                cluster.expect(!FileManager.default.fileExists(atPath: cluster.data(of: away) + "/shard1"), "a replica is left")
                 let late = refusal(of: removed + joined + "\n  third: { keys: a:5..c, from: shard2, removed: true }")
                 cluster.expect(late.contains("it has its keys already"), "a late call-off says \(late)")
             }

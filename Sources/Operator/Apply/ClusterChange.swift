@@ -71,6 +71,15 @@ package struct ClusterChange {
         }
     }
 
+    /// A node that was away may still have their files. Its status does not show that.
+    package mutating func deleteRemovedShards() {
+        guard !cluster.removedShards.isEmpty else { return }
+        let status: ClusterStatus = map.status()
+        for shard in changes.deleteRemovedShards(status, commands(status)) {
+            printNow("\(shard): a node still has its files: run this again")
+        }
+    }
+
     private func warnings(_ status: ClusterStatus) -> [String] {
         let unreachable = cluster.nodes.map(\.name).filter { !status.answers($0) }.joined(separator: ", ")
         guard cluster.shards.count > map.running.shards.count, !unreachable.isEmpty else { return [] }

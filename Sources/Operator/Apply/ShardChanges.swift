@@ -102,7 +102,7 @@ package struct ShardChanges {
     // MARK: Steps
 
     /// Returns the shards that a node which answers may still have.
-    private mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: Ask) -> [String] {
+    mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: Ask) -> [String] {
         cluster.removedShards.map(\.name).filter { shard in
             var isLeft: Bool = false
             for node in cluster.nodes.map(\.name) where status.answers(node) && !deleted.contains([shard, node]) {
