@@ -15,6 +15,7 @@ final class KeysCollection {
     private let completion: (Reply) -> Void
     private var keys: [Reply] = []
     private var byteCount = 0
+    private var seen: Set<[UInt8]> = []
 
     /// `completion` is called once, even if the collection ends early because `isWanted` has become false.
     init(
@@ -40,7 +41,8 @@ final class KeysCollection {
         switch reply {
         case .failed(let failure): completion(.error(failure.errorText))
         case .outcome(.page(let next, let found)):
-            keys += found.map { .bulk($0) }
+            // A key that moves to a later shard meanwhile comes twice.
+            keys += (gateway.service.shardCount == 1 ? found : found.filter { seen.insert($0).inserted }).map { .bulk($0) }
             byteCount += found.reduce(0) { $0 + $1.count + 16 }
             if keys.count > gateway.limits.keysReplyMax || byteCount > gateway.limits.keysReplyBytesMax {
                 completion(

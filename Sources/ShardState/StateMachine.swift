@@ -65,7 +65,7 @@ package struct StateMachine: Hashable, Sendable {
 
     /// Nil if no deferred command is in the command's way.
     private mutating func holdBack(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
-        if case .transfer(let transfer) = command.mutation { return isInTheWay(of: transfer) ? .failed(.locked) : nil }
+        if case .transfer(let transfer) = command.mutation { return obstacle(to: transfer).map(Outcome.failed) }
         guard !deferred.isIdle else { return nil }
         let footprint = Footprint(.mutation(command.mutation))
         guard deferred.overlap(footprint), interpreter.serves(command.mutation) else { return nil }
@@ -77,12 +77,14 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
-    private func isInTheWay(of command: TransferCommand) -> Bool {
+    private func obstacle(to command: TransferCommand) -> CommandFailure? {
         switch command {
-        case .handOver, .merge(_, .handOver): transfers[command.link].map { deferred.use($0.keys) } ?? false
+        case .handOver, .merge(_, .handOver):
+            guard let keys = transfers[command.link]?.keys, deferred.use(keys) else { return nil }
+            return deferred.parts.stall(keys) ? .undecided : .locked
         // A flush that has begun would delete the copy, and a command that lists keys must not see their count change.
-        case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): deferred.useWholeDatabase
-        default: false
+        case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.useWholeDatabase ? .locked : nil
+        default: return nil
         }
     }
 

@@ -50,6 +50,11 @@ extension ClusterTests {
                 cluster.expect(late.contains("it has its keys already"), "a late call-off says \(late)")
             }
             cluster.kill(cluster.nodes)
+            let applied = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
+            try cluster.writeConfiguration(shards: Cluster.usualShards)
+            let first = try Program.run(cluster.command(node), seconds: 20)
+            cluster.expect(first.ending == .exited(78) && first.output.contains("does not fit the map"), "with the first file: \(first)")
+            try applied.write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
             try cluster.startAll()
             guard cluster.waitUntilServing() else { return }
             try expectAllKeys(at: node, "after a restart")

@@ -103,6 +103,14 @@ import Testing
         #expect(try high.table.answer(.modifiedSlots(keys: [bytes("c")])) == .integers([0]))
     }
 
+    @Test mutating func aHandOverSaysWhenItWaitsForAnOverdueDecision() throws {
+        let handOver = try step(.handOver(receiver: 2, attempt: copy()))
+        try low.run(preparedFlush)
+        #expect(try low.run(handOver) == .failed(.locked))
+        try low.run(.twoPhase(.stall(TransactionID(number: 1, coordinator: 1))))
+        #expect(try low.run(handOver) == .failed(.undecided))
+    }
+
     @Test mutating func anEmptiedShardPreparesNothing() throws {
         #expect(try open(copy()) == .done)
         let part = Transaction(conditions: [], commands: [])

@@ -24,6 +24,16 @@ struct NodeConfiguration: Sendable {
         }
         node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
         try checkRemovals(in: cluster)
+        try checkMergesAreKept()
+    }
+
+    /// A shard that an older file brings back would begin empty, and serve keys that are elsewhere.
+    private func checkMergesAreKept() throws(ExitFailure) {
+        guard let map = copy?.map, map.epoch > ClusterMap.firstEpoch, rows != map.rows,
+            let agreed = try? map.rows.cluster(source: "the map"),
+            agreed.history.hasMerges || !agreed.removedShards.isEmpty, let obstacle = agreed.obstacle(to: cluster)
+        else { return }
+        throw .configuration("\(path) does not fit the map, since \(obstacle)")
     }
 
     /// Only `decree apply` makes sure that a shard has no keys left. So the map has to remove a shard before a node's own file may.

@@ -83,7 +83,9 @@ final class NodeShards: LoopMember {
         guard let ordinal = groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(envelope, shard) } }
         loop.takePosted()
-        if replicated[ordinal] == nil { remote[ordinal]?.received(envelope) } else { perform(ordinal) { $0.received(envelope) } }
+        guard replicated[ordinal] == nil else { return perform(ordinal) { $0.received(envelope) } }
+        // A new group begins once all other nodes say that they have no replica. A removed one must not begin again.
+        if !groups.cluster.removedShards.contains(where: { $0.id == shard }) { remote[ordinal]?.received(envelope) }
     }
 
     func received(_ message: ServiceMessage, from node: NodeID, _ shard: ShardID) {

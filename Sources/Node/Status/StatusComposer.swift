@@ -98,7 +98,8 @@ package struct StatusComposer {
     private func keyMove(_ progress: KeyMoveProgress) -> StatusDocument.KeyMove {
         let shard = cluster.shards.first { $0.id == progress.receiver }
         return StatusDocument.KeyMove(
-            shard: shard?.name ?? "", stage: "\(progress.stage)", copiedCount: progress.copiedCount, isMerge: progress.isMerge ? true : nil)
+            shard: shard?.name ?? "", stage: "\(progress.stage)", copiedCount: progress.copiedCount, isMerge: progress.isMerge ? true : nil,
+            hasParts: progress.hasParts ? true : nil)
     }
 
     /// The status of a shard that has no replica here.

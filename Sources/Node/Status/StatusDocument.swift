@@ -133,6 +133,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var copiedCount: Int
         /// True if the shard gives all its keys away.
         package var isMerge: Bool?
+        /// True while such a shard remembers a transaction across shards.
+        package var hasParts: Bool?
 
         package static let finished = "finished"
 

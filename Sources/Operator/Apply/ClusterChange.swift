@@ -47,6 +47,7 @@ package struct ClusterChange {
     /// Returns once every shard is where it should be.
     package mutating func run() throws(ExitFailure) {
         try moveMapFromRemovedNodes()
+        try map.wait { removals.delay(map.status()) }
         try callOffSplits()
         try map.run()
         try map.wait { missingMajority(map.status(), among: cluster) }

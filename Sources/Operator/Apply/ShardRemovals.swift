@@ -43,6 +43,16 @@ package struct ShardRemovals {
         return nil
     }
 
+    /// Why a merged shard is still needed. That passes within seconds, unless another participant is down.
+    package func delay(_ status: ClusterStatus) -> String? {
+        for name in shards.filter({ !$0.isCalledOff }).map(\.name) {
+            let moves: [StatusDocument.KeyMove] = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
+            guard !moves.contains(where: { $0.isMerge == true && $0.isOver && $0.hasParts != true }) else { continue }
+            return "\(name) has no leader, or remembers a transaction that another shard has yet to apply: look with decree status"
+        }
+        return nil
+    }
+
     /// Has the sources of new shards keep their keys. Returns the first refusal, and nil once all have agreed.
     package func callOffSplits(_ status: ClusterStatus, ask: (String, [String], Int) -> Result<Reply, QueryError>) -> (
         shard: String, error: QueryError

@@ -42,7 +42,8 @@ package final class ShardCopies {
     package func take(needsLeaders: Bool = true) throws -> [Copy] {
         defer { delete(["-log", "-wal", "-shm", "-journal"]) }
         do {
-            let moved: Set<String> = try status.endedKeyMoves()
+            // A move to a lost shard never ends. The files show whether they fit together.
+            let moved: Set<String>? = needsLeaders ? try status.endedKeyMoves() : nil
             var copies: [Copy] = try status.newestShards.map(copySnapshot)
             let ends: [RollForward.Shard] = try fetchLogs(needsLeaders: needsLeaders)
             // The status comes before the long part: a later change can't be in the files.
@@ -137,9 +138,10 @@ package final class ShardCopies {
 
     // MARK: Finishing
 
-    private func check(_ last: ClusterStatus, movedBefore moved: Set<String>) throws(ExitFailure) {
+    private func check(_ last: ClusterStatus, movedBefore moved: Set<String>?) throws(ExitFailure) {
         let hasNewShard: Bool = !Set(last.shardNames).isSubset(of: status.shardNames)
-        guard try last.endedKeyMoves().isSubset(of: moved), !hasNewShard else { throw ClusterStatus.keysAreMoving }
+        if let moved, try !last.endedKeyMoves().isSubset(of: moved) { throw ClusterStatus.keysAreMoving }
+        guard !hasNewShard else { throw ClusterStatus.keysAreMoving }
         guard status.shardNames.count > 1, let shard = status.shardNames.first(where: { logs[$0] == nil && last.takesTransactions($0) })
         else { return }
         throw .unavailable("\(shard) was upgraded during the backup, which may lack parts of its transactions: run this again")

@@ -195,7 +195,7 @@ package final class KeySender {
             if reply == .failed(.below(.third)) { return retryLater(after: Self.pauseForUpgrade) }
             guard case .outcome(let outcome) = reply else { return retryLater() }
             if case .failed(let failure) = outcome {
-                if failure == .locked { return then(outcome) }
+                if failure == .locked || failure == .undecided { return then(outcome) }
                 guard failure == .shardNotEmpty || failure == .keysElsewhere else { return retryLater() }
                 return refuse(failure)
             }
@@ -336,6 +336,9 @@ package final class KeySender {
         write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLongCommands() }
             releaseWrites()
+            // No write that is held back would bring an overdue decision sooner.
+            lockedSince = nil
+            guard outcome != .failed(.undecided) else { return wait(Self.barTime) { $0.nextStep() } }
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             (time, slotsUsed) = (UInt64(clamping: numbers[0] ?? 0), UInt64(clamping: numbers[1] ?? 0))
             (stage, isHandedOver) = (.handingOver, true)

@@ -111,10 +111,10 @@ final class KeySenders {
         case .keysElsewhere?: return .error("the shard that \(sender.receiver.name) names after 'from' does not have its keys")
         default: break
         }
-        return switch stage(of: sender) {
+        return switch sender.stage {
         case .finished: .done
         case .calledOff: .error("the split has been called off: write removed: true for \(sender.receiver.name), and use another name")
-        case let stage: .progress(sender.text(at: stage))
+        default: .progress(sender.text)
         }
     }
 
@@ -135,17 +135,15 @@ final class KeySenders {
         }
     }
 
-    /// A merged shard is needed as long as other participants may ask it about a transaction.
-    private func stage(of sender: KeySender) -> KeyTransfer.Stage? {
-        sender.access.isMerge && sender.stage == .finished && host.hasParts() ? .handedOver : sender.stage
-    }
-
     /// Leaves out transfers that were refused.
     var progress: [KeyMoveProgress] {
         guard ballot != nil else { return [] }
         return senders.filter { $0.refusal == nil }.compactMap { sender in
-            stage(of: sender).map {
-                KeyMoveProgress(receiver: sender.receiver.id, isMerge: sender.access.isMerge, stage: $0, copiedCount: sender.copiedCount)
+            sender.stage.map {
+                KeyMoveProgress(
+                    receiver: sender.receiver.id, isMerge: sender.access.isMerge, hasParts: sender.access.isMerge && host.hasParts(),
+                    stage: $0,
+                    copiedCount: sender.copiedCount)
             }
         }
     }
@@ -155,6 +153,8 @@ final class KeySenders {
 package struct KeyMoveProgress: Hashable, Sendable {
     package let receiver: ShardID
     package let isMerge: Bool
+    /// A merged shard is needed as long as other participants may ask it about a transaction.
+    package let hasParts: Bool
     package let stage: KeyTransfer.Stage
     package let copiedCount: Int
 }
@@ -162,7 +162,7 @@ package struct KeyMoveProgress: Hashable, Sendable {
 extension KeySender {
     fileprivate var link: KeyTransfer.Link { access.isMerge ? .mergeInto(receiver.id.rawValue) : .split(to: receiver.id.rawValue) }
 
-    fileprivate func text(at stage: KeyTransfer.Stage?) -> String {
+    fileprivate var text: String {
         switch stage {
         case nil, .calledOff: "begins to move"
         case .copying: "\(copiedCount) keys copied"

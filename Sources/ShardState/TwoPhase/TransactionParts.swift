@@ -55,6 +55,8 @@ package struct TransactionParts: Sendable {
         return stalled.contains { byID[$0]?.open.locks.overlaps(footprint) ?? false }
     }
 
+    func stall(_ range: KeyBounds) -> Bool { stalled.contains { byID[$0]?.open.locks.uses(range) ?? false } }
+
     /// Ends the locks of a transaction that has not prepared, and returns them.
     mutating func unlock(_ id: TransactionID) -> Footprint? {
         guard let open = byID[id]?.open, open.state == .locked else { return nil }

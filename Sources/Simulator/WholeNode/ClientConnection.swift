@@ -72,7 +72,7 @@ final class ClientConnection {
             // A node with the newest map knows every shard that a key may be in. A script may use other keys than it names.
             let isLost: Bool = response.error?.hasPrefix("TRYAGAIN") == true && request.way == .plain && request.keys.count == 1
             try program.expect(
-                !isLost || epoch != program.run.epoch || request.allFeatures.contains(where: [.script, .function, .computed].contains),
+                !isLost || epoch != program.run.epoch || !Set(request.allFeatures).isDisjoint(with: [.script, .function, .computed]),
                 "routes: \(text(of: request)) is sent to a shard that does not have its key")
             simulation.note("\(program.name) gets \(response.error ?? "\(response.fate) \(response.values.flatMap(\.words))")")
             program.run.record(request, response, features + surroundings[index] + (requests.count > 1 ? [.pipeline] : []))

@@ -29,7 +29,9 @@ final class Operator {
     func run() throws {
         try program.sleep(milliseconds: 500...1_500)
         for step in whole.plan.steps {
-            if case .removal = step { try insist("merged shards can't be removed") { removals.obstacle(try status()) == nil } }
+            if case .removal = step {
+                try insist("merged shards can't be removed") { try removals.obstacle(status()) == nil && removals.delay(status()) == nil }
+            }
             try writeNextMap()
             switch step {
             case .change(let splits, let move): try apply(splits: splits, move: move)

@@ -86,7 +86,9 @@ final class SimulatedHost {
 
     // MARK: Messages
 
-    func received(_ envelope: Envelope, ordinal: Int) { remotes[ordinal]?.shard?.received(envelope) }
+    func received(_ envelope: Envelope, ordinal: Int) {
+        if !simulation.isRemoved(ordinal, in: map) { remotes[ordinal]?.shard?.received(envelope) }
+    }
 
     func received(_ message: ServiceMessage, from sender: NodeID, ordinal: Int) {
         let remote = remotes[ordinal]?.shard
