@@ -4,6 +4,7 @@ import Paxos
 import Replica
 import Routing
 import ShardState
+import Sharding
 import Transport
 
 /// One event loop's shards, local and remote, by their ordinals in `NodeGroups`. It dispatches their work: peer messages, storage completions and timers. It
