@@ -5,6 +5,16 @@ import Sharding
 import Testing
 
 @Suite struct CopiedSplitsTests {
+    @Test func aShardWhoseSourceIsRemovedMayHavePassedItsKeysOn() {
+        let (middle, high, keys) = (ShardID(name: "middle"), ShardID(name: "high"), KeyBounds(lower: [109], upper: nil))
+        let received = KeyTransfer(.first, keys: keys, attempt: 7, stage: .handedOver)
+        let given = KeyTransfer(.split(to: high.rawValue), keys: keys, attempt: 7, stage: .finished)
+        var files = [middle: KeyTransfers([received, given]), high: KeyTransfers([received])]
+        #expect(CopiedSplits(files).fitTogether)
+        files[ShardID(name: "copied before its split")] = KeyTransfers()
+        #expect(!CopiedSplits(files).fitTogether)
+    }
+
     @Test(
         arguments: [
             (nil, nil, true), (.copying, .copying, true), (.finished, .handedOver, true), (.handingOver, .handedOver, true),
