@@ -176,6 +176,7 @@ package final class ShardServer: CommandExecutor {
             // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
             loopback.send(.queryRefused(token: token, replica.notLeader), to: node)
         case .query(let token, .part) where replica.status.level < .third: received(.query(token: token, .count), from: node)
+        case .query(let token, .logEnd): backups.findEnd(for: token) { [loopback] in loopback.send($0, to: node) }
         case .query(let token, let query):
             let id = QueryID(node: node, token: token)
             // A node repeats overdue reads. The first copy's answer serves both.
@@ -417,7 +418,7 @@ package final class ShardServer: CommandExecutor {
         switch task {
         case .makeSnapshot: backups.makeSnapshot(completion: completion)
         case .readSnapshot(let slot, let offset): backups.readSnapshot(slot: slot, offset: offset, completion: completion)
-        case .findLogEnd: backups.findEnd(completion: completion)
+        case .findLogEnd: backups.findEnd(through: clients, completion: completion)
         case .readLog(let slot): backups.readLog(from: slot, completion: completion)
         case .replace(let node): completion(changeMembers(.replacementWanted(node)))
         case .setMembers(let nodes): completion(changeMembers(.membersWanted(nodes)))

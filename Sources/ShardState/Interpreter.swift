@@ -150,8 +150,8 @@ struct Interpreter: Hashable, Sendable {
         case .premises: return .done
         case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
         case .absentKeys: return .value(absentKeys.bytes)
-        // `StateMachine` answers these, except within a transaction.
-        case .deferredOutcomes, .part: return .values([])
+        // `StateMachine` or the leader answers these, except within a transaction.
+        case .deferredOutcomes, .part, .logEnd: return .values([])
         }
     }
 

@@ -39,6 +39,8 @@ package enum Query: ByteForm, Sendable {
     case keySet
     /// The shard's `AbsentKeys`, in their byte form.
     case absentKeys
+    /// A slot at or above all that were chosen before the request. The leader answers it, not the table.
+    case logEnd
 
     /// For each command the byte form of its outcome, which is `deferred` until it has finished. Nil if the shard knows nothing of it.
     case deferredOutcomes([CommandID])
@@ -76,6 +78,7 @@ package enum Query: ByteForm, Sendable {
         case absentKeys = 33
         case deferredOutcomes = 34
         case part = 35
+        case logEnd = 36
     }
 
     private var kind: UInt8 {
@@ -97,6 +100,7 @@ package enum Query: ByteForm, Sendable {
         case .premises: kind = .premises
         case .keySet: kind = .keySet
         case .absentKeys: kind = .absentKeys
+        case .logEnd: kind = .logEnd
         case .deferredOutcomes: kind = .deferredOutcomes
         case .part: kind = .part
         }
@@ -129,6 +133,7 @@ package enum Query: ByteForm, Sendable {
         case .modifiedSlots(let keys), .rows(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
         case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .premises, .keySet, .absentKeys,
+            .logEnd,
             .deferredOutcomes, .part:
             .none
         }
@@ -145,7 +150,7 @@ package enum Query: ByteForm, Sendable {
         case .premises: Premises.byteCountMax + 2
         case .deferredOutcomes(let ids): 16 * ids.count + 5
         case .part(let read): read.byteCount
-        case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys: 11
+        case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys, .logEnd: 11
         }
     }
 
@@ -185,7 +190,7 @@ package enum Query: ByteForm, Sendable {
                 writer.write(id.session.rawValue)
                 writer.write(id.sequence)
             }
-        case .count, .databaseSizes, .libraries, .transfers, .keySet, .absentKeys: break
+        case .count, .databaseSizes, .libraries, .transfers, .keySet, .absentKeys, .logEnd: break
         }
     }
 
@@ -240,6 +245,7 @@ package enum Query: ByteForm, Sendable {
         case .keySet: self = .keySet
         case .part: self = .part(try PartRead(from: &reader))
         case .absentKeys: self = .absentKeys
+        case .logEnd: self = .logEnd
         case .deferredOutcomes:
             self = .deferredOutcomes(
                 try reader.readList { (item) throws(CodingError) in

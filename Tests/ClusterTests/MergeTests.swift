@@ -37,6 +37,8 @@ extension ClusterTests {
                 let removed = merged + ", removed: true }\n"
                 try cluster.apply(shards: removed + joined)
                 cluster.expect(!FileManager.default.fileExists(atPath: cluster.data(of: node) + "/shard1"), "the replica is still there")
+                // The nodes share one file here. One that is away would still have the former.
+                try cluster.writeConfiguration(shards: merged + " }" + joined)
                 try cluster.start(away)
                 cluster.expect(Deadline(60).wait { cluster.status(away)?.shards.count == 1 }, "the node that was away keeps its map")
                 try expectAllKeys(at: away, "after the removal")

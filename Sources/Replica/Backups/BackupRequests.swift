@@ -57,8 +57,28 @@ final class BackupRequests {
         if !isTaken { completion(tooMany) }
     }
 
+    /// A follower asks its leader, whose port for clients may be full or out of the backup's reach.
+    func findEnd(through clients: any ClientPort, completion: @escaping (AdministrationReply) -> Void) {
+        guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .third else {
+            return findEnd(completion: completion)
+        }
+        clients.execute(.query(.logEnd)) { reply in
+            if case .outcome(.integer(let slot)) = reply { completion(.count(Int(clamping: slot))) } else { completion(.notLeader(nil)) }
+        }
+    }
+
+    /// Answers a follower's query.
+    func findEnd(for token: UInt64, send: @escaping (ServiceMessage) -> Void) {
+        findEnd { [replica] reply in
+            guard case .count(let slot) = reply else {
+                return send(.queryRefused(token: token, replica.status.leads == nil ? replica.notLeader : .busy))
+            }
+            send(.answer(token: token, .integer(Int64(slot))))
+        }
+    }
+
     /// A deposed leader would name too early an end. So the answer waits for a linearizable read.
-    func findEnd(completion: @escaping (AdministrationReply) -> Void) {
+    private func findEnd(completion: @escaping (AdministrationReply) -> Void) {
         guard ends.count < Self.requestsMax else { return completion(logIsBusy) }
         lastToken += 1
         let id: QueryID = QueryID(node: Self.reader, token: lastToken)
