@@ -23,6 +23,8 @@ final class KeyRoutes {
     private(set) var lanes: [any CommandExecutor] = []
     /// By ordinal: the shard's routes, if it has several. The last one has the shard's own lane.
     private var mergedRoutes: [ArraySlice<Route>] = []
+    /// Spares every command of a cluster without merges the look at `mergedRoutes`.
+    private var hasMergedRoutes: Bool = false
     /// The shards themselves, even if other shards still serve their keys.
     private(set) var shards: [ShardID: any CommandExecutor] = [:]
     private let clock: RouterClock
@@ -51,6 +53,7 @@ final class KeyRoutes {
             }
             if own.count > 1 { mergedRoutes[ordinal] = routes[own[0]...last] }
         }
+        hasMergedRoutes = lanes.count > cluster.shards.count
     }
 
     private func route(
@@ -84,7 +87,9 @@ final class KeyRoutes {
 
     /// `ordinal` is that of the key's owner.
     func lane(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
-        guard let last = mergedRoutes[ordinal].last, let route = mergedRoutes[ordinal].first(where: { $0.keys.contains(key) }) else {
+        guard hasMergedRoutes, let last = mergedRoutes[ordinal].last,
+            let route = mergedRoutes[ordinal].first(where: { $0.keys.contains(key) })
+        else {
             return ordinal
         }
         let haveJoined: Bool = route.arriving?.isDirect(isLocal: isLocal) != false && last.arriving?.isDirect(isLocal: isLocal) != false

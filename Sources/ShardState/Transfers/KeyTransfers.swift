@@ -34,7 +34,7 @@ package struct KeyTransfers: Hashable, Sendable {
         set { self = KeyTransfers(all.filter { $0.link != link } + (newValue.map { [$0] } ?? [])) }
     }
 
-    package func serves(_ key: [UInt8]) -> Bool { hasReceived(key) && !all.contains { $0.hasLeft && $0.keys.contains(key) } }
+    package func serves(_ key: [UInt8]) -> Bool { servesAll || hasReceived(key) && !all.contains { $0.hasLeft && $0.keys.contains(key) } }
 
     private func hasReceived(_ key: [UInt8]) -> Bool { all.first?.link != .first || arrival(of: key) != nil }
 
