@@ -1,6 +1,5 @@
 import Paxos
 import RESP
-import Replica
 import Sharding
 
 /// A program's connection. It connects when it is needed, and to any node unless it is pinned to one.
@@ -67,7 +66,7 @@ final class ClientConnection {
         for request in requests { simulation.note("\(program.name) sends \(text(of: request))") }
         var responses: [Response] = []
         for (index, request) in requests.enumerated() {
-            let replies = try read(sent[index].count, socket, allowing: stepTime(of: request)) { "\(text(of: request))" }
+            let replies = try read(sent[index].count, socket) { "\(text(of: request))" }
             let response = try response(to: request, replies, sentAt: sentAt)
             // A node with the newest map knows every shard that a key may be in. A script may use other keys than it names.
             let isLost: Bool = response.error?.hasPrefix("TRYAGAIN") == true && request.way == .plain && request.keys.count == 1
@@ -104,18 +103,12 @@ final class ClientConnection {
         return socket
     }
 
-    /// A command has no time limit while it takes steps. With the smallest steps, a `RESTORE` needs hundreds, each a round trip.
-    private func stepTime(of request: Request) -> TimeSpan {
-        let stepCount: Int = request.payload.count * request.commands.count / Int(simulation.limits.shard.stepWorkMax)
-        return simulation.network.isWide ? .milliseconds(100) * Int64(stepCount) : .zero
-    }
-
     /// Nil if the connection ends first.
-    private func read(_ count: Int, _ socket: ClientSocket, allowing more: TimeSpan = .zero, _ text: () -> String) throws -> [Reply]? {
+    private func read(_ count: Int, _ socket: ClientSocket, _ text: () -> String) throws -> [Reply]? {
         socket.awaitsReplies = true
         defer { socket.awaitsReplies = false }
         // A command may wait for a timeout at several stations, and its node may be paused meanwhile.
-        let deadline = program.now + simulation.cluster.settings.requestTimeout * 5 + .milliseconds(10_000) + more
+        let deadline = program.now + simulation.cluster.settings.requestTimeout * 5 + .milliseconds(10_000)
         while try !program.wait(atMost: .milliseconds(500), until: { socket.replies.count >= count || !socket.isOpen }), !socket.isOrphaned
         {
             try program.expect(program.now < deadline, "answers: \(text()) is never answered\(simulation.views)")

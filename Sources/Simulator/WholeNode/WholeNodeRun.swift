@@ -16,7 +16,7 @@ final class WholeNodeRun {
     var isRestored = false
     /// The families of keys that a split is copying.
     var movingFamilies: Set<Int> = []
-    /// How much longer splits may take, because a client writes faster than they copy, or each round trip carries only 4 KiB.
+    /// How much longer splits may take, because a client writes faster than they copy.
     var furtherSplitTime: TimeSpan = .zero
     /// While this holds, clients begin no request.
     var holdsClients = false
@@ -46,7 +46,6 @@ final class WholeNodeRun {
     func play() {
         let (options, faults) = (simulation.options, FaultSchedule(simulation))
         simulation.faults = faults
-        if plan.hasSmallSizes, simulation.network.isWide { furtherSplitTime = .milliseconds(40_000) }
         wallClocks = WallClocks(simulation.nodes, mayBeSlow: faults.isCalm, &random)
         let drawnLoad = random.milliseconds(3_000...7_000)
         let load = options.omissions.loadMilliseconds.map { TimeSpan.milliseconds(Int64($0)) } ?? drawnLoad
