@@ -31,6 +31,9 @@ package struct ProposalPacing: Hashable {
         return areNear(live.map(\.node), atLeast: configuration.quorum - 1)
     }
 
+    /// To the nearest peer. A quorum is at least as far.
+    var shortestRoundTrip: TimeSpan { roundTrips.lazy.map(\.shortest).min() ?? .zero }
+
     package mutating func recordRoundTrip(_ span: TimeSpan, to node: NodeID) {
         guard let index = roundTrips.firstIndex(where: { $0.node == node }) else {
             return roundTrips.append(RoundTrip(node: node, shortest: span))

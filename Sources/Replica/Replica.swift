@@ -413,7 +413,9 @@ final class Replica {
             updateLease()
             if !isFresh { retryLocked() }
         }
-        if let ballot = status.leads, steps.isWanted, steps.takeStep(under: ballot, mayOverlap: !proposals.hasWork && !isQuorumNear) {
+        if let ballot = status.leads, steps.isWanted,
+            steps.takeStep(under: ballot, farRoundTrip: proposals.hasWork || isQuorumNear ? nil : pacing.shortestRoundTrip)
+        {
             proposeOwn(.step(workMax: limits.stepWorkMax))
         }
         if let ballot = status.leads, status.level >= .replicatedSettings {

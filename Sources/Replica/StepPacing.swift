@@ -2,21 +2,27 @@ internal import Paxos
 
 /// When a leader proposes the next step of the deferred commands. Other commands enter the log between two steps.
 struct StepPacing {
-    /// Over a long distance, the table would be idle most of the time between a step and the next.
-    private static let farInFlightMax: Int = 3
+    /// Over a long distance, the table would be idle most of the time between a step and the next. So a step is in flight for each such part
+    /// of the round trip. Other commands then wait for steps no longer than for the distance.
+    private static let spacing: TimeSpan = .milliseconds(10)
+    private static let farInFlightCounts: ClosedRange<Int> = 3...16
 
     /// What the table has reported last. It does so on every replica.
     var isWanted: Bool = false
     private var ballot: Ballot?
     private var inFlightCount: Int = 0
 
-    /// Call it while a step is wanted. Returns true if the caller has to propose one. With `mayOverlap` the quorum is far, and
+    /// Call it while a step is wanted. Returns true if the caller has to propose one. `farRoundTrip` is nil unless the quorum is far, and
     /// no proposal waits: steps must not pile up in the queue.
-    mutating func takeStep(under ballot: Ballot, mayOverlap: Bool) -> Bool {
+    mutating func takeStep(under ballot: Ballot, farRoundTrip: TimeSpan?) -> Bool {
         if self.ballot != ballot { (self.ballot, inFlightCount) = (ballot, 0) }
-        guard inFlightCount == 0 || inFlightCount < Self.farInFlightMax && mayOverlap else { return false }
+        guard inFlightCount < farRoundTrip.map(Self.inFlightMax) ?? 1 else { return false }
         inFlightCount += 1
         return true
+    }
+
+    private static func inFlightMax(_ roundTrip: TimeSpan) -> Int {
+        min(max(Int(roundTrip.nanoseconds / spacing.nanoseconds), farInFlightCounts.lowerBound), farInFlightCounts.upperBound)
     }
 
     mutating func stepApplied() { inFlightCount = max(0, inFlightCount - 1) }

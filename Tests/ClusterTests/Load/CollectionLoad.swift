@@ -38,7 +38,9 @@ final class CollectionLoad: Sendable {
             Worker(prefix) { [self] in
                 var random = SplitMix64(seed: seed &+ UInt64(index))
                 let randomPrefix = randomPrefixes[index % randomPrefixes.count] + "\(index):"
-                run(prefix, cluster, &random) { CommandGroup(drawnFrom: catalog, prefix: randomPrefix, without: [.expires], &$0) }
+                run(prefix, cluster, &random) {
+                    CommandGroup(drawnFrom: catalog, for: KeyFamily(prefix: randomPrefix), without: [.expires], &$0)
+                }
             }
         }
         workers.withLock { $0 = started }

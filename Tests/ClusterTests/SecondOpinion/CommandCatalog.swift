@@ -1,6 +1,14 @@
 import Foundation
 import Randomness
 
+/// The keys that have the templates' names between these two texts.
+struct KeyFamily: Sendable {
+    let prefix: String
+    var suffix = ""
+
+    func contains(_ key: String) -> Bool { key.hasPrefix(prefix) && key.hasSuffix(suffix) }
+}
+
 /// The templates of Tests/SecondOpinion/commands.txt, from which random commands are drawn. That file explains its notation.
 struct CommandCatalog: Sendable {
     /// Where a command may be sent, and what may differ between two right replies to it.
@@ -55,12 +63,12 @@ struct CommandCatalog: Sendable {
         if let unknown = named.first(where: { rules[$0] == nil && $0 != "name" }) { throw Malformed(description: "no rule \(unknown)") }
     }
 
-    /// A command whose keys begin with `prefix`.
-    func draw(prefix: String, without excluded: Set<Trait>, _ random: inout SplitMix64) -> Command {
+    /// A command whose keys are of this family.
+    func draw(_ family: KeyFamily, without excluded: Set<Trait>, _ random: inout SplitMix64) -> Command {
         while true {
             let template = templates[random.number(below: templates.count)]
             guard template.traits.isDisjoint(with: excluded) else { continue }
-            return Command(words: expand(template.words, prefix, &random), traits: template.traits)
+            return Command(words: expand(template.words, family, &random), traits: template.traits)
         }
     }
 
@@ -94,7 +102,7 @@ struct CommandCatalog: Sendable {
         return Array(repeating: Array(words.dropFirst()), count: weight)
     }
 
-    private func expand(_ tokens: [String], _ prefix: String, _ random: inout SplitMix64) -> [String] {
+    private func expand(_ tokens: [String], _ family: KeyFamily, _ random: inout SplitMix64) -> [String] {
         var words: [String] = []
         for token in tokens {
             let choices = token.split(separator: "|", omittingEmptySubsequences: false)
@@ -103,10 +111,10 @@ struct CommandCatalog: Sendable {
                 let count = choice.hasSuffix("?") ? random.number(below: 2) : choice.hasSuffix("+") ? 1 + random.number(below: 4) : 1
                 for _ in 0..<count {
                     let alternative = rule[random.number(below: rule.count)]
-                    words += expand(alternative, prefix, &random)
+                    words += expand(alternative, family, &random)
                 }
             } else if choice.hasPrefix("@") {
-                words.append(prefix + choice.dropFirst())
+                words.append(family.prefix + choice.dropFirst() + family.suffix)
             } else if !choice.isEmpty {
                 words.append(choice == "''" ? "" : String(choice))
             }

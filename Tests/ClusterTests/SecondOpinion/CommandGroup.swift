@@ -14,30 +14,32 @@ struct CommandGroup: Sendable {
 
     let form: Form
     let commands: [CommandCatalog.Command]
-    /// All keys begin with it.
-    let prefix: String
+    let family: KeyFamily
 
-    init(_ command: CommandCatalog.Command, prefix: String) {
+    init(_ command: CommandCatalog.Command, of family: KeyFamily) {
         form = .plain
         commands = [command]
-        self.prefix = prefix
+        self.family = family
     }
 
-    init(drawnFrom catalog: CommandCatalog, prefix: String, without excluded: Set<CommandCatalog.Trait> = [], _ random: inout SplitMix64) {
+    init(
+        drawnFrom catalog: CommandCatalog, for family: KeyFamily, without excluded: Set<CommandCatalog.Trait> = [],
+        _ random: inout SplitMix64
+    ) {
         let form: Form = random.number(below: 2) == 0 ? .plain : Form.allCases[1 + random.number(below: 3)]
         let unfit: Set<CommandCatalog.Trait> = form == .plain ? [] : form == .transaction ? [.plain] : [.plain, .unscripted]
         let count = form == .plain ? 1 : 1 + random.number(below: 5)
         var commands: [CommandCatalog.Command] = []
         // A later command could come before or after the expiry.
         while commands.count < count, commands.last?.traits.contains(.expires) != true {
-            commands.append(catalog.draw(prefix: prefix, without: unfit.union(excluded), &random))
+            commands.append(catalog.draw(family, without: unfit.union(excluded), &random))
         }
         self.form = form
         self.commands = commands
-        self.prefix = prefix
+        self.family = family
     }
 
-    var keys: [String] { Set(commands.flatMap(\.words).filter { $0.hasPrefix(prefix) }).sorted() }
+    var keys: [String] { Set(commands.flatMap(\.words).filter(family.contains)).sorted() }
 
     /// The key that expires a moment after the group.
     var expiringKey: String? { commands.last.flatMap { $0.traits.contains(.expires) ? $0.words[1] : nil } }

@@ -5,7 +5,7 @@ import RESP
 /// Sends the same random commands to Decree and to Redis, and compares the replies. It has keys of its own, so both servers get each key's
 /// commands in the same order.
 ///
-/// Its keys form families, which no split divides. If the outcome of a command is unknown, the client gives that family up and takes
+/// Its keys form families, and boundaries of shards run through them. If the outcome of a command is unknown, the client gives that family up and takes
 /// new keys. A command that Decree has refused does not go to Redis.
 final class ComparingClient {
     struct Totals: Sendable {
@@ -24,16 +24,15 @@ final class ComparingClient {
     private var random: SplitMix64
     private let redis: ClientConnection
     private var decree: ClientConnection?
-    /// For each family, the beginning of its keys.
-    private var prefixes: [String]
+    private var families: [KeyFamily]
     private var family = 0
     private var database = 0
     private var connectionCount = 0
     /// For each key, what has been done to it, in all databases.
     private var history: [String: [String]] = [:]
 
-    /// The first letters of keys. Splits fall between them.
-    static let letters = ["a", "b", "c", "d"]
+    /// The first letters of keys.
+    private static let letters = ["a", "b", "c", "d"]
     private static let databases = [0, 1, 15]
     /// No client selects it, so a transaction can always copy and move keys there.
     private static let otherDatabase = 2
@@ -45,21 +44,21 @@ final class ComparingClient {
         self.nodes = nodes
         random = SplitMix64(seed: seed &* 1_000 &+ UInt64(number))
         self.redis = try ClientConnection(redis, seconds: Self.answerSeconds)
-        prefixes = Self.letters.map { "\($0):\(number).0:" }
+        families = Self.letters.map { KeyFamily(prefix: "\($0):", suffix: ":\(number).0") }
     }
 
     /// Sends one pipeline.
     func step() throws {
-        if random.number(below: 10) == 0 { family = random.number(below: prefixes.count) }
+        if random.number(below: 10) == 0 { family = random.number(below: families.count) }
         if random.number(below: 50) == 0 { try select(Self.databases[random.number(below: Self.databases.count)]) }
         let count = 1 + random.number(below: 6)
         var groups: [CommandGroup] = []
         while groups.count < count, groups.last?.expiringKey == nil {
-            groups.append(CommandGroup(drawnFrom: catalog, prefix: prefixes[family], &random))
+            groups.append(CommandGroup(drawnFrom: catalog, for: families[family], &random))
         }
         if try !compare(groups) {
             totals.abandonedFamilies += 1
-            prefixes[family] = "\(Self.letters[family]):\(number).\(totals.abandonedFamilies):"
+            families[family].suffix = ":\(number).\(totals.abandonedFamilies)"
         }
     }
 
@@ -76,7 +75,7 @@ final class ComparingClient {
                 // The bytes of an estimate include a cached count, which either server may or may not have.
                 let type = try key.contains(":estimate") ? "estimate" : redis.ask(["TYPE", key]).text ?? ""
                 for read in catalog.reads(of: key, type: type) {
-                    _ = try agree(CommandGroup(read, prefix: key), try askDecree(read.words))
+                    _ = try agree(CommandGroup(read, of: KeyFamily(prefix: key)), try askDecree(read.words))
                 }
                 totals.finalKeys += 1
             }
@@ -108,7 +107,7 @@ final class ComparingClient {
         totals.compared += group.commands.count
         for key in group.keys { history[key, default: []].append("db \(database): \(group)") }
         guard let difference = group.difference(ours, theirs) else { return true }
-        let culprit = difference.command.map { CommandGroup($0, prefix: group.prefix) } ?? group
+        let culprit = difference.command.map { CommandGroup($0, of: group.family) } ?? group
         let replies = "Decree: \(difference.one.shown)\n  Redis:  \(difference.other.shown)"
         report("\(culprit) (\(group.form.rawValue))\n  \(replies)", keys: culprit.keys)
         return false
@@ -131,11 +130,11 @@ final class ComparingClient {
     private func keys(_ ask: ([String]) throws -> Reply) throws -> Set<String> {
         var (found, cursor) = (Set<String>(), "0")
         repeat {
-            let reply = try ask(["SCAN", cursor, "MATCH", "?:\(number).*", "COUNT", "500"])
+            let reply = try ask(["SCAN", cursor, "MATCH", "?:*:\(number).*", "COUNT", "500"])
             guard reply.items.count == 2, let next = reply.items[0].text else {
                 throw HarnessFailure(description: "SCAN answers \(reply.shown)")
             }
-            found.formUnion(reply.items[1].items.compactMap(\.text).filter { key in prefixes.contains { key.hasPrefix($0) } })
+            found.formUnion(reply.items[1].items.compactMap(\.text).filter { key in families.contains { $0.contains(key) } })
             cursor = next
         } while cursor != "0"
         return found

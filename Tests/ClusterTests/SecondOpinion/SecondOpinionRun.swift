@@ -16,19 +16,20 @@ final class SecondOpinionRun: Sendable {
     private let isStopping = Atomic(false)
     private let totals: Mutex<[ComparingClient.Totals]> = Mutex([])
 
-    /// The shards at first, and after each split. The second split divides the shard that the first has made.
+    /// The shards at first, and after each split. The second split divides the shard that the first has made. Boundaries run
+    /// between a family's two lists, sets, sorted sets or strings. Two families lie in one shard until a split divides them.
     static let layouts: [String] = [
-        #"  first: { keys: "*" }"#,
+        #"  third: { keys: "b:e1.." }"#,
         """
-          first: { keys: "..c" }
-          second: { keys: "c..", from: first }
+          third: { keys: "b:e1..c:z1" }
+          fourth: { keys: "c:z1..", from: third }
         """,
         """
-          first: { keys: "..c" }
-          second: { keys: "c..d", from: first }
-          third: { keys: "d..", from: second }
+          third: { keys: "b:e1..c:z1" }
+          fourth: { keys: "c:z1..d:s1", from: third }
+          fifth: { keys: "d:s1..", from: fourth }
         """,
-    ]
+    ].map { #"  first: { keys: "..a:l1" }\#n  second: { keys: "a:l1..b:e1" }\#n"# + $0 }
     private static let clientCount = 4
     private static let stepsBetweenEvents = 200
     private static let differencesMax = 5
