@@ -40,6 +40,7 @@ final class KeysCollection {
     private func take(_ reply: ServiceReply) {
         switch reply {
         case .failed(let failure): completion(.error(failure.errorText))
+        case .outcome(.failed(let failure)): completion(.error(failure.errorText))
         case .outcome(.page(let next, let found)):
             // A key that moves to a later shard meanwhile comes twice.
             keys += (gateway.service.shardCount == 1 ? found : found.filter { seen.insert($0).inserted }).map { .bulk($0) }

@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import Paxos
+import Rows
 import ShardState
 
 struct Proposal {
@@ -48,6 +49,13 @@ final class ProposalQueue {
     var count: Int { parked.reduce(queued.count + throttled.count) { $0 + $1.proposals.count } }
     /// Writes that wait for something else do not count: they need no iteration of the event loop.
     var hasWork: Bool { !queued.isEmpty && queued[0].call == nil }
+
+    var hasStep: Bool {
+        queued.contains {
+            guard $0.session == .none, case .step? = try? SessionCommand(bytes: $0.command).mutation else { return false }
+            return true
+        }
+    }
 
     func add(_ proposal: Proposal) {
         byteCount += proposal.command.count

@@ -414,7 +414,7 @@ final class Replica {
             if !isFresh { retryLocked() }
         }
         if let ballot = status.leads, steps.isWanted,
-            steps.takeStep(under: ballot, farRoundTrip: proposals.hasWork || isQuorumNear ? nil : pacing.shortestRoundTrip)
+            steps.takeStep(under: ballot, behind: proposals, farRoundTrip: isQuorumNear ? nil : pacing.shortestRoundTrip)
         {
             proposeOwn(.step(workMax: limits.stepWorkMax))
         }

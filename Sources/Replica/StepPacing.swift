@@ -12,11 +12,12 @@ struct StepPacing {
     private var ballot: Ballot?
     private var inFlightCount: Int = 0
 
-    /// Call it while a step is wanted. Returns true if the caller has to propose one. `farRoundTrip` is nil unless the quorum is far, and
-    /// no proposal waits: steps must not pile up in the queue.
-    mutating func takeStep(under ballot: Ballot, farRoundTrip: TimeSpan?) -> Bool {
+    /// Call it while a step is wanted. Returns true if the caller has to propose one. `farRoundTrip` is nil unless the quorum is far.
+    mutating func takeStep(under ballot: Ballot, behind proposals: ProposalQueue, farRoundTrip: TimeSpan?) -> Bool {
         if self.ballot != ballot { (self.ballot, inFlightCount) = (ballot, 0) }
-        guard inFlightCount < farRoundTrip.map(Self.inFlightMax) ?? 1 else { return false }
+        // Steps must not pile up in the queue. The count alone does not prevent that: those of an earlier leader lower it too.
+        let countMax: Int = proposals.hasWork ? 1 : farRoundTrip.map(Self.inFlightMax) ?? 1
+        guard inFlightCount < countMax, !proposals.hasStep else { return false }
         inFlightCount += 1
         return true
     }

@@ -350,7 +350,7 @@ extension Router {
                 case .outcome(.integer(let number)) where number >= 0: numbers.append(number)
                 case .outcome(.integers(let sizes)) where sizes.count == Database.count:
                     numbers.append(max(0, sizes[Int(database.number)] ?? 0))
-                case .failed: return failure(reply)
+                case .failed, .outcome(.failed): return failure(reply)
                 case .outcome: return failure(.failed(.unavailable("a shard's answer is no count")))
                 }
             }

@@ -32,6 +32,12 @@ struct WholeNodeTests {
         #expect(result.statistics.faults["cluster restored"] == 1)
     }
 
+    /// A new leader applies the steps of the former one, while a script waits at the head of its queue.
+    @Test func stepsDoNotPileUpBehindAScript() {
+        let options = wholeNodes(seed: 20_012, profile: .lan)
+        #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
+    }
+
     /// Scripts, clients and the gateway's timers all run from the seed.
     @Test func oneSeedIsOneRun() {
         var options = wholeNodes(seed: 5, profile: .wan)

@@ -30,7 +30,7 @@ struct BackupCheck {
     func problem(_ medium: StorageMedium, path: (_ shard: String) -> String) throws -> String? {
         var histories: [String: History] = [:]
         for copy in copies {
-            let (name, history): (String, History) = (copy.shard.name, try history(of: copy))
+            let (name, history): (String, History) = (copy.shard.name, try history(of: copy.shard.name, through: copy.cut, copy.added))
             let contents: TableContents = try TableContents(path: path(name), vfs: medium.vfs ?? "")
             guard contents.appliedUpTo == copy.slot else { return "backups: \(name) is at slot \(contents.appliedUpTo), not \(copy.slot)" }
             if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
@@ -42,6 +42,11 @@ struct BackupCheck {
                 return "backups: \(name) ends at slot \(copy.cut), and \(chosenBefore[ordinal(name)]) were applied before the backup"
             }
             histories[name] = history
+        }
+        // A participant may have been merged and removed since. Its keys have left it behind all of its decisions.
+        let participants: Set<String> = Set(histories.values.flatMap { $0.prepared.values.flatMap { $0.participants.map(\.shard) } })
+        for name in participants.subtracting(histories.keys) {
+            histories[name] = try history(of: name, through: simulation.chosen[ordinal(name)].lastSlot, [])
         }
         if copies.contains(where: { !$0.added.isEmpty }) { simulation.count("backup with decisions") }
         return copies.lazy.compactMap { problem(in: $0.shard.name, histories) }.first
@@ -62,10 +67,10 @@ struct BackupCheck {
         return nil
     }
 
-    private func history(of copy: ShardCopies.Copy) throws -> History {
-        let log: ChosenLog = simulation.chosen[ordinal(copy.shard.name)]
+    private func history(of shard: String, through cut: Slot, _ added: [SlottedEntry]) throws -> History {
+        let log: ChosenLog = simulation.chosen[ordinal(shard)]
         var (table, history): (ReferenceTable, History) = (ReferenceTable(), History())
-        for (index, entry) in (log.entries.prefix(Int(copy.cut.rawValue)) + copy.added.map(\.entry)).enumerated() {
+        for (index, entry) in (log.entries.prefix(Int(cut.rawValue)) + added.map(\.entry)).enumerated() {
             if let entry, case .command(let bytes) = entry.content {
                 try table.apply(try SessionCommand(bytes: bytes), slot: UInt64(index + 1), stamp: entry.stamp.rawValue) { turn, _ in
                     guard case .part(let id, let part?) = turn else { return }
