@@ -4,7 +4,8 @@ import Replica
 /// A list is capped or replaced as fast as its shard allows, while a split copies it. The split has to end, and the list to stay whole.
 final class FeedWorkload: NodeWorkload {
     private var key: String { space.key("feed") }
-    private var isReplaced: Bool { variant.isMultiple(of: 2) }
+    /// In the smallest steps of long commands, one batch of a capped list would take 500 round trips.
+    private var isReplaced: Bool { variant.isMultiple(of: 2) || space.run.simulation.limits.shard.stepWorkMax < 60 }
     /// For a capped list, more than a split copies over a long distance while it holds writes back.
     private var batchCount: Int { (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.movedElementsMax }
     private var isWritten: Bool = false
