@@ -28,6 +28,8 @@ final class FeatureLevelGate {
 
     private var raisedAt: Instant { firstLedAt.map { $0 + Self.raisingTime } ?? .distantFuture }
 
+    var count: Int { waiting.count }
+
     /// The next moment at which `ready` has something to do.
     var deadline: Instant { waiting.first.map { min($0.until, raisedAt) } ?? .distantFuture }
 

@@ -9,12 +9,17 @@ package struct ShardLoad: Hashable, Sendable {
     package var writes: Int = 0
     package var queries: Int = 0
     package var localReads: Int = 0
+    /// Commands that wait for the group to raise its feature level.
+    package var awaitingLevel: Int = 0
     package var handovers: Int = 0
     /// Pieces and snapshots that peers and administrators have requested.
     package var snapshots: Int = 0
     /// Messages between this node's client and its own replica, in both directions.
     package var loopback: Int = 0
     package var group: GroupLoad = .none
+
+    /// Whether a client of this node waits for an answer.
+    package var hasClients: Bool { writes + queries + localReads + awaitingLevel > 0 }
 
     package static let none: ShardLoad = ShardLoad()
 }

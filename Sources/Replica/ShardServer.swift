@@ -478,7 +478,7 @@ package final class ShardServer: CommandExecutor {
         ShardLoad(
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,
             ledgerReads: replica.log.readCount, writes: clients.writeCount, queries: clients.queryCount,
-            localReads: replica.reads.localCount,
+            localReads: replica.reads.localCount, awaitingLevel: levelGate.count,
             handovers: handovers.count, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
     }
 }

@@ -53,7 +53,9 @@ import Testing
         shard.run()
         var replies: [ServiceReply] = []
         shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
+        #expect(shard.server.load.hasClients, "a replica that is removed now would drop the command")
         shard.run(for: .milliseconds(6_000))
+        #expect(!shard.server.load.hasClients)
         #expect(replies == [.failed(.unavailable("no leader was reached in time: nothing happened"))])
     }
 }

@@ -215,8 +215,7 @@ extension ShardHost: NodeHost {
 
     /// Commands that came before still get their answers through the replica's own clients.
     private func retire(_ server: ShardServer, _ ordinal: Int, until deadline: NIODeadline) {
-        let load = server.load
-        guard load.writes + load.queries + load.localReads == 0 || NIODeadline.now() >= deadline && !server.awaitsOutcomes else {
+        guard !server.load.hasClients || NIODeadline.now() >= deadline && !server.awaitsOutcomes else {
             eventLoop.assumeIsolated().scheduleTask(in: Self.retiringStep) { [weak self] in self?.retire(server, ordinal, until: deadline) }
             return
         }

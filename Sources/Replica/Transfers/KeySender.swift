@@ -81,7 +81,7 @@ package final class KeySender {
         firstElementCount = min(limits.movedElementsMax, Self.firstElementsMax)
         elementBatch = BatchSize(count: firstElementCount, max: limits.movedElementsMax)
         throttle = WriteThrottle(holdMax: holdMax)
-        lockedTimeMax = holdMax * 16
+        lockedTimeMax = holdMax * 10
         self.receiver = receiver
         keys = KeyBounds(receiver.keys)
         self.access = access

@@ -184,8 +184,7 @@ extension SimulatedHost: NodeHost {
     private func retire(_ ordinal: Int, until deadline: Instant, _ completion: @escaping (AdministrationReply) -> Void) {
         after(.milliseconds(100)) { [unowned self] in
             let server: ShardServer = life.shards[ordinal].server
-            let load = server.load
-            guard load.writes + load.queries + load.localReads == 0 || simulation.now >= deadline && !server.awaitsOutcomes else {
+            guard !server.load.hasClients || simulation.now >= deadline && !server.awaitsOutcomes else {
                 return retire(ordinal, until: deadline, completion)
             }
             life.remove(ordinal)
