@@ -110,7 +110,7 @@ let package = Package(
             "Operator",
             [
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
-                "RDB", "Hashing", "Gateway",
+                "RDB", "Hashing", "Gateway", "Replica",
                 nioCore, nioPosix, nioSSL,
             ]),
         // The only target with a public interface.
@@ -119,7 +119,7 @@ let package = Package(
         .systemLibrary(name: "CEpoll"),
         library("Bench", ["Randomness", "Processes", "RESP", "CEpoll", collections, arguments]),
         .executableTarget(
-            name: "DecreeCLI", dependencies: ["ClusterFile", "Node", "Operator", "RDB", "Bench", arguments], swiftSettings: strict),
+            name: "DecreeCLI", dependencies: ["ClusterFile", "Node", "Operator", "Paxos", "RDB", "Bench", arguments], swiftSettings: strict),
         library("Linearizability"),
         library("Fuzzing", ["Randomness"]),
         library("FaultVFS", ["Randomness", "CSQLite"]),

@@ -97,3 +97,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has nearly as many files open as it may"
           action: "Raise its hard limit (ulimit -Hn, LimitNOFILE=)."
+
+      - alert: DecreeReplicaStalled
+        expr: decree_shard_stalled == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Another program keeps {{ $labels.instance }} from writing {{ $labels.shard }}"
+          action: "decree status names its process. End that query, or leave its shell."
+
+      - alert: DecreeBackupOld
+        expr: min(decree_backup_age_seconds) > 26 * 3600 or absent(decree_backup_age_seconds)
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The cluster has no backup of the last 26 hours"
+          action: "Run decree backup. With --follow, lower this limit to a few minutes."
+
+      - alert: DecreeCertificateExpires
+        expr: decree_certificate_expiry_seconds < 30 * 86400
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: "Renew it, and replace the files. The node reads them by itself."

@@ -15,12 +15,19 @@ import Yams
 /// A shard may have `nodes: [NAME, …]` or `replicas: COUNT`, and the file `replicas: COUNT` for all shards that say neither.
 /// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows.
 /// With `from: SHARD`, a shard gets its keys from another one. With `into: SHARD` it gives them all away, and with `removed: true` it has no group.
+/// `decree apply` writes `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
 /// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum`, `transport: udp|tcp`,
-/// `request-timeout: 5s`, `staleness: 5s`,
+/// `request-timeout: 5s`, `staleness: 5s`, `monitoring: open|tls|users`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
 /// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
 /// An unknown field is refused, since it would be a typing error that silently does nothing.
 package enum ClusterFile {
+    /// What `decree apply` has written down about a shard.
+    private struct Memory {
+        let placed: [NodeID]
+        let isAdded: Bool
+    }
+
     /// Reads and checks the file at `path`.
     package static func load(path: String) throws(ConfigurationProblem) -> ClusterDescription {
         try parse(try FileText.read(path), file: path)
@@ -40,8 +47,14 @@ package enum ClusterFile {
         let replicas = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
         var shards: [ShardDescription] = []
         var placement = ReplicaPlacement(nodes)
+        // A name may be that of a node which has been removed since.
+        let placed: [String: [NodeID]] = try fields.lists("placed").mapValues { names in nodes.filter { names.contains($0.name) }.map(\.id)
+        }
+        for ids in placed.values { placement.note(ids) }
+        let added: [String] = try fields.optionalList("added") ?? []
         for case var fields? in try fields.mappings("shards") {
-            shards.append(try shard(from: &fields, nodes: nodes, usualReplicas: replicas, &placement))
+            let memory: Memory = Memory(placed: placed[fields.name] ?? [], isAdded: added.contains(fields.name))
+            shards.append(try shard(from: &fields, nodes: nodes, usualReplicas: replicas, memory, &placement))
         }
         let settings = try settings(from: &fields)
         let (encryption, users) = (try encryption(from: &fields), try users(from: &fields))
@@ -69,7 +82,7 @@ package enum ClusterFile {
     }
 
     private static func shard(
-        from fields: inout YAMLFields, nodes: [NodeDescription], usualReplicas: Int?, _ placement: inout ReplicaPlacement
+        from fields: inout YAMLFields, nodes: [NodeDescription], usualReplicas: Int?, _ memory: Memory, _ placement: inout ReplicaPlacement
     ) throws(ConfigurationProblem) -> ShardDescription {
         let text = try fields.text("keys")
         let keys: KeyRange
@@ -81,7 +94,8 @@ package enum ClusterFile {
         let leader = try fields.optionalText("leader").map { name throws(ConfigurationProblem) in try node(name, "leader", fields, nodes) }
         let witnesses = try list("witnesses", &fields, nodes) ?? []
         let ids = try replicas(
-            from: &fields, nodes: nodes, leader: leader, witnesses: witnesses, usualReplicas: usualReplicas, &placement)
+            from: &fields, nodes: nodes, leader: leader, witnesses: witnesses, usualReplicas: usualReplicas, placed: memory.placed,
+            &placement)
         let source = try fields.optionalText("from").map { ShardID(name: $0) }
         let target: ShardID? = try fields.optionalText("into").map { ShardID(name: $0) }
         let removed: String? = try fields.optionalText("removed")
@@ -91,7 +105,7 @@ package enum ClusterFile {
         try fields.refuseOthers()
         return ShardDescription(
             id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: ids, source: source,
-            witnesses: witnesses, target: target, isRemoved: removed != nil)
+            witnesses: witnesses, target: target, isRemoved: removed != nil, isAdded: memory.isAdded)
     }
 
     private static func node(
@@ -121,6 +135,7 @@ package enum ClusterFile {
     /// The nodes of a shard's replicas, witnesses included. Nil where it has one on every node.
     private static func replicas(
         from fields: inout YAMLFields, nodes: [NodeDescription], leader: NodeID?, witnesses: [NodeID], usualReplicas: Int?,
+        placed: [NodeID],
         _ placement: inout ReplicaPlacement
     ) throws(ConfigurationProblem) -> [NodeID]? {
         let named = try list("nodes", &fields, nodes)
@@ -135,6 +150,6 @@ package enum ClusterFile {
         guard wanted <= nodes.count else {
             throw fields.problem("replicas", "there are only \(nodes.count) nodes for \(wanted) replicas")
         }
-        return placement.choose(wanted, leader: leader, witnesses: witnesses)
+        return placement.choose(wanted, leader: leader, witnesses: witnesses, keeping: placed)
     }
 }

@@ -1,3 +1,4 @@
+package import Paxos
 package import Sharding
 import Yams
 
@@ -14,6 +15,8 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// The rows that name the others. Their order numbers the nodes and places the replicas.
     package static let lists = ["settings", "nodes", "shards"]
+    /// What `decree apply` adds to an operator's file: where it has put replicas, and which shards it has added for keys without one.
+    package static let remembered: [String] = ["settings/placed", "settings/added"]
     private static let localFields = ["tls", "users", "users-file"]
 
     package init(values: [String: String]) { self.values = values }
@@ -55,6 +58,29 @@ package struct ClusterRows: Hashable, Sendable {
         Self.fields(try? Yams.compose(yaml: values["shards/\(name)"] ?? "")).map { "\($0.name): \(Self.line($0.value))" }
     }
 
+    /// A new shard comes behind the one named `after`. Nil deletes the row.
+    package mutating func set(_ key: String, to value: String?, after: String? = nil) {
+        let (list, name): (String, String) = (String(key.prefix { $0 != "/" }), String(key.drop { $0 != "/" }.dropFirst()))
+        var all: [String] = names(list).filter { $0 != name || value != nil }
+        if value != nil, !all.contains(name) { all.insert(name, at: all.firstIndex { $0 == after }.map { $0 + 1 } ?? all.count) }
+        values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")
+        values[key] = value.flatMap { try? Yams.compose(yaml: $0) }.map(Self.line)
+    }
+
+    /// Replaces the shard's fields of the `dropped` names, and those of the same names as the `new` ones.
+    package mutating func change(shard: String, dropping dropped: [String] = [], adding new: [String] = []) {
+        func name(_ field: String) -> String { String(field.prefix { $0 != ":" }) }
+        let kept: [String] = fields(ofShard: shard).filter { !(dropped + new.map(name)).contains(name($0)) }
+
+        set("shards/\(shard)", to: "{ \((kept + new).joined(separator: ", ")) }")
+    }
+
+    /// The nodes whose line says `removed`, by their numbers.
+    package var removedNodes: [NodeID: String] {
+        let all: [(offset: Int, element: String)] = names("nodes").enumerated().filter { values["nodes/\($0.element)"] == "removed" }
+        return Dictionary(uniqueKeysWithValues: all.map { (NodeID(rawValue: UInt16(clamping: $0.offset + 1)), $0.element) })
+    }
+
     /// The rows that the lists name.
     package var listedKeys: [String] { Self.lists.flatMap { list in names(list).map { "\(list)/\($0)" } } }
 
@@ -66,7 +92,10 @@ package struct ClusterRows: Hashable, Sendable {
     /// Applies the difference between `original` and `edited` to these rows.
     package func applyingEdits(from original: ClusterRows, to edited: ClusterRows) -> ClusterRows {
         var result = self
-        for key in edited.keys(changedSince: original) { result.values[key] = edited.values[key] }
+        // An operator's own file lacks what the map remembers.
+        for key in edited.keys(changedSince: original) where edited.values[key] != nil || !Self.remembered.contains(key) {
+            result.values[key] = edited.values[key]
+        }
         for list in Self.lists {
             let (own, other) = (names(list), edited.names(list))
             let takesOrder = other != original.names(list) && Set(other).isSuperset(of: own)

@@ -20,6 +20,12 @@ package struct OutputFile: ~Copyable {
         unlink(partPath)
     }
 
+    package static func write(_ text: String, to path: String) throws(ExitFailure) {
+        let file: OutputFile = try OutputFile(path)
+        try file.write(Array(text.utf8))
+        try file.finish()
+    }
+
     package borrowing func write(_ bytes: [UInt8]) throws(ExitFailure) { try Self.write(bytes, to: descriptor, named: partPath) }
 
     package static func write(_ bytes: [UInt8], to descriptor: Int32, named path: String) throws(ExitFailure) {

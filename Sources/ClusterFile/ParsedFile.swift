@@ -20,6 +20,32 @@ package struct ParsedFile: Sendable {
         try self.init(text: text, name: path)
     }
 
+    /// The file with other rows. It keeps its comments and its form, as long as each row that changes has one line.
+    package func with(_ new: ClusterRows, name: String) throws(ExitFailure) -> ParsedFile {
+        guard new != rows else { return self }
+        var lines: [String] = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(String.init)
+        if lines.last == "" { lines.removeLast() }
+        let order: [String] = new.listedKeys
+        for key in new.keys(changedSince: rows) {
+            let previous: Int? = order.firstIndex(of: key).flatMap { $0 > 0 ? Self.index(of: order[$0 - 1], in: lines) : nil }
+            let (own, isSetting): (Int?, Bool) = (Self.index(of: key, in: lines), key.hasPrefix("settings/"))
+            let indent: String = isSetting ? "" : (own ?? previous).map { String(lines[$0].prefix { $0 == " " }) } ?? "  "
+            let start: Int = own ?? (isSetting ? nil : previous.map { $0 + 1 }) ?? lines.count
+            let line: [String] = new.values[key].map { ["\(indent)\(key.drop { $0 != "/" }.dropFirst()): \($0)"] } ?? []
+            lines.replaceSubrange(start..<start + (own == nil ? 0 : 1), with: line)
+        }
+        let edited: ParsedFile? = try? ParsedFile(text: lines.joined(separator: "\n") + "\n")
+        if let edited, edited.rows == new, edited.cluster.hasAccess(of: cluster) { return edited }
+        return try ParsedFile(text: new.text(withAccessOf: text), name: name)
+    }
+
+    private static func index(of key: String, in lines: [String]) -> Int? {
+        let parts: [Substring] = key.split(separator: "/", maxSplits: 1)
+        guard parts[0] != "settings" else { return lines.firstIndex { $0.hasPrefix("\(parts[1]):") } }
+        let list: ArraySlice<String> = lines.drop { !$0.hasPrefix("\(parts[0]):") }.dropFirst()
+        return list.firstIndex { $0.drop { $0 == " " }.hasPrefix("\(parts[1]):") }
+    }
+
     /// Replaces the file at `path`, and keeps the old one as `.former`.
     package func store(at path: String) throws(ExitFailure) {
         // The file may hold hashes of passwords.

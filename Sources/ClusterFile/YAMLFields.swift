@@ -53,6 +53,14 @@ struct YAMLFields {
         return texts
     }
 
+    /// Lists whose names the user chooses. Empty where the field is missing.
+    mutating func lists(_ field: String) throws(ConfigurationProblem) -> [String: [String]] {
+        guard var outer = try optionalMapping(field) else { return [:] }
+        var lists: [String: [String]] = [:]
+        for name in outer.pairs.map(\.name) { lists[name] = try outer.optionalList(name) }
+        return lists
+    }
+
     mutating func optionalMapping(_ field: String) throws(ConfigurationProblem) -> YAMLFields? {
         guard let value = take(field) else { return nil }
         return try YAMLFields(value, path: Self.join(path, field), in: source)

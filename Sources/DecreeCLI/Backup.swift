@@ -16,7 +16,19 @@ struct Backup: ParsableCommand {
     @Flag(help: "Go on if a shard has no leader. Its last writes may be missing then, also its parts of transactions.")
     var withoutMajority: Bool = false
 
+    @Flag(help: "Keep running, and add the logs, so that decree restore can go back to any instant. It continues in the same directory.")
+    var follow: Bool = false
+
+    @Option(help: ArgumentHelp("How far back --follow reaches at least, as in 90m, 24h or 7d. By default 24h.", valueName: "time"))
+    var keep: Seconds?
+
+    func validate() throws {
+        guard follow || keep == nil else { throw ValidationError("--keep needs --follow") }
+        guard !follow || !withoutMajority else { throw ValidationError("--follow does not go with --without-majority") }
+    }
+
     func run() throws {
+        guard !follow else { return try ContinuousBackup(access: connection.access, out: out, keptSeconds: keep?.count ?? 86_400).run() }
         try ClusterBackup(access: connection.access, out: out, needsLeaders: !withoutMajority).run()
     }
 }

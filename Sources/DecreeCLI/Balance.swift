@@ -4,20 +4,36 @@ import Operator
 struct Balance: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Say how the cluster file could spread replicas and leaders more evenly, and which shards to split.",
-        discussion: "It only prints what to change in the file. Nothing happens before decree apply.")
+        discussion: "Without --apply it only prints what to change in the file.")
 
     @Option(help: "The cluster file.", completion: .file())
     var config: String
 
-    @Flag(help: "Only print what to change. The command never does more.")
+    @Flag(help: "Only print what to change, as without --apply.")
     var plan = false
 
-    @Option(help: ArgumentHelp("Print the lines that split this shard in the middle, whatever its size.", valueName: "shard"))
+    @Option(help: ArgumentHelp("Only split this shard in the middle, whatever its size.", valueName: "shard"))
     var split: [String] = []
 
     @OptionGroup var login: Login
 
+    @Flag(help: "Write the advice into the file, and carry it out as decree apply does.")
+    var apply: Bool = false
+
+    @Option(help: ArgumentHelp("With --apply: keep running, and look again after this time, as in 10m.", valueName: "time"))
+    var every: Seconds?
+
+    @Option(help: ArgumentHelp("How long a move may stand still.", valueName: "seconds"))
+    var wait: Int = 60
+
+    func validate() throws {
+        guard !apply || !plan else { throw ValidationError("--apply does not go with --plan") }
+        guard every == nil || apply && split.isEmpty else { throw ValidationError("--every needs --apply, and does not go with --split") }
+    }
+
     func run() throws {
-        for line in try ClusterBalance.report(path: config, splitting: split, login.access(endpoint: "")) { printNow(line) }
+        var balance: BalanceRun = BalanceRun(path: config, splitting: split, access: try login.access(endpoint: ""))
+        if let every { try balance.apply(everySeconds: every.count, waitSeconds: wait) }
+        if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }
     }
 }

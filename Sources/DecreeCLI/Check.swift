@@ -2,12 +2,12 @@ import ArgumentParser
 import Node
 import Operator
 
-struct Check: ParsableCommand {
+struct Check: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Say whether a cluster file is sound, and whether a node would start with it on this machine.",
         discussion: """
             One line for each finding; nothing is changed. It ends with 0 if the node would start, otherwise with the exit code that the node would \
-            have. Run it as the user that the node runs as.
+            have. A certificate that other nodes would refuse is an error too. Run it as the user that the node runs as.
             """)
 
     @Option(help: "The cluster file.", completion: .file())
@@ -23,8 +23,9 @@ struct Check: ParsableCommand {
         guard data == nil || node != nil else { throw ValidationError("--data needs --node: whose directory is it to be?") }
     }
 
-    func run() throws {
-        let check = StartCheck(configurationPath: config, nodeName: node, directory: data)
+    func run() async throws {
+        var check: StartCheck = StartCheck(configurationPath: config, nodeName: node, directory: data)
+        await check.addAccess(configurationPath: config, nodeName: node)
         for finding in check.findings { printNow("\(finding)") }
         if check.exitCode != 0 { throw ExitCode(check.exitCode) }
     }

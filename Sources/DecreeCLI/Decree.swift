@@ -11,8 +11,8 @@ struct Decree: AsyncParsableCommand {
         discussion: "To see it work: decree demo",
         version: "decree \(Version.text)",
         subcommands: [
-            Serve.self, Demo.self, Status.self, Apply.self, Balance.self, Replace.self, Trust.self, Backup.self, Restore.self,
-            Import.self, Export.self, Verify.self, Inspect.self, Check.self, Certificates.self, BenchCommand.self,
+            Serve.self, Demo.self, Status.self, Apply.self, Balance.self, Replace.self, Recover.self, Trust.self, Backup.self, Restore.self,
+            Import.self, Export.self, Verify.self, Inspect.self, SQL.self, Check.self, Certificates.self, BenchCommand.self,
         ]
     )
 

@@ -64,7 +64,7 @@ struct Serve: AsyncParsableCommand {
         }
         try await NodeProcess.run(
             configurationPath: config, nodeName: node, directory: data, eventLoops: eventLoops, stopsWhenInputEnds: untilInputEnds,
-            logSettings: LogSettings(form: logFormat, level: logLevel))
+            logSettings: LogSettings(form: logFormat, level: logLevel), restore: NodeRestore.recover)
     }
 }
 

@@ -8,19 +8,20 @@ import X509
 ///     authority.pem       the certificates that this cluster trusts
 ///     NODE.pem, NODE.key  the node's certificate, with those between it and the authority, and its private key
 struct CertificateFiles {
-    let roots: [Certificate]
-    let expiresAt: Date
-    private let authorities: [NIOSSLCertificate]
+    let authority: Authority
+    let expiry: CertificateExpiry
+    private let certificate: Certificate
     private let chain: [NIOSSLCertificate]
     private let key: NIOSSLPrivateKey
 
     init(folder: String, node: String) throws(EncryptionProblem) {
         let (authorityPath, path, keyPath) = ("\(folder)/authority.pem", "\(folder)/\(node).pem", "\(folder)/\(node).key")
         let authorityBytes = try Self.read(authorityPath)
-        do {
-            authorities = try NIOSSLCertificate.fromPEMBytes(authorityBytes)
-            roots = try authorities.map { try Certificate(derEncoded: $0.toDERBytes()) }
-        } catch { throw EncryptionProblem("\(authorityPath) has no certificate in PEM form") }
+        guard let authorities = try? NIOSSLCertificate.fromPEMBytes(authorityBytes), !authorities.isEmpty else {
+            throw EncryptionProblem("\(authorityPath) has no certificate in PEM form")
+        }
+        authority = Authority(authorities)
+        guard authority.roots.count == authorities.count else { throw EncryptionProblem("\(authorityPath) \(Certificate.unreadable)") }
         let bytes = try Self.read(path)
         do { chain = try NIOSSLCertificate.fromPEMBytes(bytes) } catch {
             throw EncryptionProblem("\(path) has no certificate in PEM form")
@@ -29,13 +30,31 @@ struct CertificateFiles {
         do { key = try NIOSSLPrivateKey(bytes: keyBytes, format: .pem) } catch {
             throw EncryptionProblem("\(keyPath) has no private key in PEM form, or one with a password")
         }
-        guard let own = chain.first, let certificate = try? Certificate(derEncoded: own.toDERBytes()) else {
-            throw EncryptionProblem("\(path) has no certificate in PEM form")
-        }
+        guard let own = chain.first else { throw EncryptionProblem("\(path) has no certificate in PEM form") }
+        guard let certificate = Certificate(own) else { throw EncryptionProblem("\(path) \(Certificate.unreadable)") }
         guard certificate.nodeNames.contains(node) else {
             throw EncryptionProblem("\(path) is the certificate of \(certificate.nodeNames.first ?? "nobody"), and not of \(node)")
         }
-        expiresAt = certificate.notValidAfter
+        self.certificate = certificate
+        let issuers: [Certificate] = authority.issuers(of: chain.compactMap(Certificate.init))
+        expiry = CertificateExpiry(own: certificate.notValidAfter, authority: issuers.map(\.notValidAfter).min())
+    }
+
+    /// Why nodes with the same authority would refuse this one.
+    func refusal() async -> EncryptionProblem? { if case .failure(let problem) = await authority.names(in: chain) { problem } else { nil } }
+
+    /// Why a client that reaches the node at `host` would refuse it.
+    func refusalByClients(at host: String) -> String? {
+        if let uses = try? certificate.extensions.extendedKeyUsage, !uses.contains(.serverAuth) {
+            return "its extended key usage lacks serverAuth"
+        }
+        let names: SubjectAlternativeNames = (try? certificate.extensions.subjectAlternativeNames) ?? SubjectAlternativeNames()
+        guard let address = CertificateMaker.bytes(ofAddress: host) else {
+            let parent: String = "*" + host.drop { $0 != "." }
+            return certificate.nodeNames.contains { [host, parent].map { $0.lowercased() }.contains($0.lowercased()) }
+                ? nil : "it lacks the name \(host)"
+        }
+        return names.contains(.ipAddress(ASN1OctetString(contentBytes: address[...]))) ? nil : "it lacks the address \(host)"
     }
 
     private static func read(_ path: String) throws(EncryptionProblem) -> [UInt8] {
@@ -49,19 +68,17 @@ struct CertificateFiles {
         var configuration = isServer ? server : TLSConfiguration.makeClientConfiguration()
         configuration.certificateChain = chain.map { .certificate($0) }
         configuration.privateKey = .privateKey(key)
-        configuration.trustRoots = .certificates(authorities)
+        authority.add(to: &configuration)
         configuration.certificateVerification = .noHostnameVerification
         configuration.minimumTLSVersion = .tlsv13
         return try NIOSSLContext(configuration: configuration)
     }
 
-    func clientContext(needsCertificate: Bool) throws -> NIOSSLContext {
+    func clientContext(_ verification: CertificateVerification) throws -> NIOSSLContext {
         var configuration = server
         configuration.minimumTLSVersion = .tlsv12
-        if needsCertificate {
-            configuration.trustRoots = .certificates(authorities)
-            configuration.certificateVerification = .noHostnameVerification
-        }
+        configuration.certificateVerification = verification
+        authority.add(to: &configuration)
         return try NIOSSLContext(configuration: configuration)
     }
 

@@ -1,10 +1,8 @@
-package import Foundation
+import Foundation
 package import NIOCore
 import NIOSSL
 package import Sharding
-import SwiftASN1
 import Synchronization
-import X509
 
 /// Encrypted connections of one node. Its files may be read again at any time; what is connected stays as it is.
 package final class Encryption: Sendable {
@@ -14,19 +12,20 @@ package final class Encryption: Sendable {
     private let material: Mutex<Material>
 
     private struct Material {
-        let roots: CertificateStore
-        let expiresAt: Date
+        let files: CertificateFiles
         let toPeers: NIOSSLContext
         let fromPeers: NIOSSLContext
         let fromClients: NIOSSLContext
+        /// The HTTP port has browsers without a certificate, and nodes with one.
+        let fromBrowsers: NIOSSLContext
 
         init(_ files: CertificateFiles, _ settings: EncryptionSettings) throws(EncryptionProblem) {
-            roots = CertificateStore(files.roots)
-            expiresAt = files.expiresAt
+            self.files = files
             do {
                 toPeers = try files.peerContext(isServer: false)
                 fromPeers = try files.peerContext(isServer: true)
-                fromClients = try files.clientContext(needsCertificate: settings.clientsNeedCertificates)
+                fromClients = try files.clientContext(settings.clientsNeedCertificates ? .noHostnameVerification : .none)
+                fromBrowsers = try files.clientContext(.optionalVerification)
             } catch { throw EncryptionProblem("the node's certificate and its private key do not belong together: \(error)") }
         }
     }
@@ -41,7 +40,12 @@ package final class Encryption: Sendable {
 
     package var paths: [String] { ["authority.pem", "\(node).pem", "\(node).key"].map { "\(folder)/\($0)" } }
 
-    package var expiresAt: Date { material.withLock { $0.expiresAt } }
+    package var expiry: CertificateExpiry { material.withLock { $0.files.expiry } }
+
+    /// Why nodes with the same authority would refuse this one. Nil if they would not.
+    package func refusal() async -> EncryptionProblem? { await material.withLock { $0.files }.refusal() }
+
+    package func refusalByClients(at host: String) -> String? { material.withLock { $0.files }.refusalByClients(at: host) }
 
     package func readAgain() throws(EncryptionProblem) {
         let new = try Material(CertificateFiles(folder: folder, node: node), settings)
@@ -50,19 +54,20 @@ package final class Encryption: Sendable {
 
     // MARK: - Connections
 
-    /// Encrypts a connection that this node dials. It fails unless `peer` answers. `refused` gets the reason, on the event loop.
-    package func handler(dialling peer: String, refused: @escaping @Sendable (String) -> Void) throws -> any ChannelHandler {
-        let (context, roots) = material.withLock { ($0.toPeers, $0.roots) }
+    /// Encrypts a connection that this node dials. It fails unless `peer` answers. `shown` is called on the event loop once the other side has shown a
+    /// certificate, with the reason if that is refused.
+    package func handler(dialling peer: String, shown: @escaping @Sendable (_ refusal: String?) -> Void) throws -> any ChannelHandler {
+        let (context, authority) = material.withLock { ($0.toPeers, $0.files.authority) }
         return try NIOSSLClientHandler(context: context, serverHostname: nil) { chain, promise in
-            Self.verify(chain, roots, promise) { result in
-                switch result {
-                case .failure(let problem): refused(problem.description)
-                case .success(let names) where !names.contains(peer):
-                    refused("its certificate is that of \(names.first ?? "nobody"), and not of \(peer)")
-                    return false
-                case .success: return true
-                }
-                return false
+            authority.verify(chain, promise) { result in
+                let refusal: String? =
+                    switch result {
+                    case .failure(let problem): problem.description
+                    case .success(let names):
+                        names.contains(peer) ? nil : "its certificate is that of \(names.first ?? "nobody"), and not of \(peer)"
+                    }
+                shown(refusal)
+                return refusal == nil
             }
         }
     }
@@ -71,9 +76,9 @@ package final class Encryption: Sendable {
     package func handler(
         forPeer certified: @escaping @Sendable ([String]) -> Void, refused: @escaping @Sendable (String) -> Void
     ) -> any ChannelHandler {
-        let (context, roots) = material.withLock { ($0.fromPeers, $0.roots) }
+        let (context, authority) = material.withLock { ($0.fromPeers, $0.files.authority) }
         return NIOSSLServerHandler(context: context) { chain, promise in
-            Self.verify(chain, roots, promise) { result in
+            authority.verify(chain, promise) { result in
                 switch result {
                 case .failure(let problem):
                     refused(problem.description)
@@ -87,39 +92,25 @@ package final class Encryption: Sendable {
     }
 
     package func handlerForClient() -> any ChannelHandler {
-        NIOSSLServerHandler(context: material.withLock { $0.fromClients })
+        let (context, authority): (NIOSSLContext, Authority) = material.withLock { ($0.fromClients, $0.files.authority) }
+        guard settings.clientsNeedCertificates, authority.needsOwnCheck else { return NIOSSLServerHandler(context: context) }
+        return NIOSSLServerHandler(context: context) { chain, promise in authority.verify(chain, promise) { (try? $0.get()) != nil } }
     }
+
+    /// Encrypts a connection to the HTTP port. `certified` gets the names in a certificate of the authority, if the other side has one.
+    package func handler(forBrowser certified: @escaping @Sendable ([String]) -> Void) -> any ChannelHandler {
+        let (context, authority): (NIOSSLContext, Authority) = material.withLock { ($0.fromBrowsers, $0.files.authority) }
+        return NIOSSLServerHandler(context: context) { chain, promise in
+            authority.verify(chain, promise) { result in
+                if case .success(let names) = result { certified(names) }
+                return true
+            }
+        }
+    }
+
+    /// Whether the other side has ended a connection in the words of TLS.
+    package static func isAlert(_ error: any Error) -> Bool { "\(error)".contains("_ALERT_") }
 
     /// Whether a connection has ended because the other side has refused this node's certificate. The library names TLS alerts only in its texts.
     package static func isRefusal(_ error: any Error) -> Bool { "\(error)".contains("ALERT_CERTIFICATE_UNKNOWN") }
-
-    /// Checks a chain of certificates against the authority. `accepts` is called on the event loop.
-    private static func verify(
-        _ chain: [NIOSSLCertificate], _ roots: CertificateStore, _ promise: EventLoopPromise<NIOSSLVerificationResult>,
-        _ accepts: @escaping @Sendable (Result<[String], EncryptionProblem>) -> Bool
-    ) {
-        let checked = promise.futureResult.eventLoop.makePromise(of: Result<[String], EncryptionProblem>.self)
-        checked.completeWithTask { await names(in: chain, roots) }
-        checked.futureResult.map { accepts($0) ? .certificateVerified : .failed }.cascade(to: promise)
-    }
-
-    private static func names(in chain: [NIOSSLCertificate], _ roots: CertificateStore) async -> Result<[String], EncryptionProblem> {
-        let certificates = chain.compactMap { try? Certificate(derEncoded: $0.toDERBytes()) }
-        guard let leaf = certificates.first, certificates.count == chain.count else {
-            return .failure(EncryptionProblem("it shows no certificate"))
-        }
-        let name = leaf.nodeNames.first ?? "nobody"
-        // The verifier does not say which of its rules was broken, and these two are what people have to know.
-        guard leaf.notValidAfter > Date() else {
-            return .failure(EncryptionProblem("the certificate of \(name) has expired, on \(leaf.notValidAfter.formatted(.iso8601))"))
-        }
-        guard leaf.notValidBefore <= Date() else {
-            return .failure(EncryptionProblem("the certificate of \(name) is not valid yet: is a clock wrong?"))
-        }
-        var verifier = Verifier(rootCertificates: roots) { RFC5280Policy() }
-        switch await verifier.validate(leaf: leaf, intermediates: CertificateStore(certificates.dropFirst())) {
-        case .validCertificate: return .success(leaf.nodeNames)
-        case .couldNotValidate: return .failure(EncryptionProblem("the certificate of \(name) is not from this cluster's authority"))
-        }
-    }
 }

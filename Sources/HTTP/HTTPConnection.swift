@@ -9,6 +9,8 @@ final class HTTPConnection: ChannelInboundHandler {
     private let state: HTTPServer.State
     private let respond: HTTPServer.Respond
     private let bound: RequestBound
+    /// Nil if the client needs no login.
+    private var access: HTTPAccess?
     private var request: HTTPRequestHead?
     /// Whole requests that are not answered yet, in their order. `bound` bounds them.
     private var waiting: [HTTPRequestHead] = []
@@ -17,10 +19,17 @@ final class HTTPConnection: ChannelInboundHandler {
     private var isEnding = false
     private var deadline: Scheduled<Void>?
 
-    static func add(to channel: any Channel, _ state: HTTPServer.State, respond: @escaping HTTPServer.Respond) throws {
+    static func add(to channel: any Channel, _ state: HTTPServer.State, _ access: HTTPAccess?, respond: @escaping HTTPServer.Respond) throws
+    {
         let bound = RequestBound(bytesMax: state.limits.requestBytesMax)
+        let connection: HTTPConnection = HTTPConnection(state, bound, respond)
+        connection.access = access
+        if let access {
+            let shared: NIOLoopBound<HTTPConnection> = NIOLoopBound(connection, eventLoop: channel.eventLoop)
+            try channel.pipeline.syncOperations.addHandler(access.encrypt { shared.value.access = nil })
+        }
         try channel.pipeline.syncOperations.addHandlers([
-            HTTPResponseEncoder(), bound, ByteToMessageHandler(HTTPRequestDecoder()), HTTPConnection(state, bound, respond),
+            HTTPResponseEncoder(), bound, ByteToMessageHandler(HTTPRequestDecoder()), connection,
         ])
     }
 
@@ -75,6 +84,9 @@ final class HTTPConnection: ChannelInboundHandler {
             return end(context, with: line)
         }
         let path = request.uri.prefix { $0 != "?" }
+        if let refusal = access?.refusal(of: String(path), authorization: request.headers.first(name: "Authorization")) {
+            return write(refusal, context, hasBody: request.method == .GET, isLast: true)
+        }
         let context = NIOLoopBound(context, eventLoop: context.eventLoop)
         respond(String(path)).hop(to: context.value.eventLoop).assumeIsolated().whenComplete { [self] result in
             guard context.value.channel.isActive, !isEnding else { return }

@@ -13,14 +13,17 @@ package enum HTTPFetch {
 
     private static let documentBytesMax = 8 << 20
 
-    package static func get(_ path: String, from address: Address, within time: TimeAmount, on eventLoop: any EventLoop)
-        -> EventLoopFuture<[UInt8]>
-    {
+    /// `encrypt` makes the connection's TLS handler.
+    package static func get(
+        _ path: String, from address: Address, within time: TimeAmount, on eventLoop: any EventLoop,
+        encrypt: (@Sendable () throws -> any ChannelHandler)? = nil
+    ) -> EventLoopFuture<[UInt8]> {
         let promise = eventLoop.makePromise(of: [UInt8].self)
         let deadline = eventLoop.scheduleTask(in: time) { promise.fail(Failure(description: "no answer in time")) }
         promise.futureResult.whenComplete { _ in deadline.cancel() }
         let bootstrap = ClientBootstrap(group: eventLoop).connectTimeout(time).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
+                if let encrypt { try channel.pipeline.syncOperations.addHandler(try encrypt()) }
                 try channel.pipeline.syncOperations.addHTTPClientHandlers()
                 try channel.pipeline.syncOperations.addHandler(DocumentReader(bytesMax: documentBytesMax, promise))
             }

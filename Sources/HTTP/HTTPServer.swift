@@ -29,7 +29,7 @@ package final class HTTPServer: Sendable {
 
     /// Opens the port, and returns its number: a free one for port 0. Fails with `HTTPPortError`; it can then be tried again.
     /// `respond` is called on `eventLoop`.
-    package func listen(at address: Address, respond: @escaping Respond) -> EventLoopFuture<Int> {
+    package func listen(at address: Address, access: HTTPAccess? = nil, respond: @escaping Respond) -> EventLoopFuture<Int> {
         let (state, eventLoop) = (state, eventLoop)
         return eventLoop.flatSubmit {
             let bootstrap = ServerBootstrap(group: eventLoop)
@@ -40,7 +40,7 @@ package final class HTTPServer: Sendable {
                 }
                 .childChannelOption(.socketOption(.so_keepalive), value: 1)
                 .childChannelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture { try HTTPConnection.add(to: channel, state.value, respond: respond) }
+                    channel.eventLoop.makeCompletedFuture { try HTTPConnection.add(to: channel, state.value, access, respond: respond) }
                 }
             return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
                 .flatMapErrorThrowing { throw HTTPPortError(address: address, cause: $0) }

@@ -39,5 +39,6 @@ package struct Migration: Hashable, Sendable {
             number: 14, name: "V0014_long_commands_and_values", release: "0.3.0", sql: PackageResources.V0014_long_commands_and_values_sql),
         Migration(number: 15, name: "V0015_transaction_parts", release: "0.3.0", sql: PackageResources.V0015_transaction_parts_sql),
         Migration(number: 16, name: "V0016_merges", release: "0.3.0", sql: PackageResources.V0016_merges_sql),
+        Migration(number: 17, name: "V0017_views_by_key", release: "0.3.0", sql: PackageResources.V0017_views_by_key_sql),
     ]
 }

@@ -6,17 +6,23 @@ package enum NodeProcess {
     /// Returns after a graceful stop. With `stopsWhenInputEnds`, the end of standard input acts like SIGTERM, so the node does not outlive
     /// its parent process.
     package static func run(
-        configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool, logSettings: LogSettings
+        configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool,
+        logSettings: LogSettings,
+        restore: NodeRecovery.Restore
     ) async throws(ExitFailure) {
         ProcessSetup.ignoreSignals()
         let log = NodeLog.make(node: nodeName, logSettings)
         let requests = ProcessRequests(includesEndOfInput: stopsWhenInputEnds)
         let manager = ServiceManager.ofThisProcess
+        var recovery: Result<[String], ExitFailure>?
         while true {
             manager?.notify("opens its files in \(directory)")
+            if let former = try NodeRecovery.finish(in: directory) {
+                log.warning("is a cluster of its own now; its former files are in \(former)")
+            }
             let node = try await RunningNode(
                 configurationPath: configurationPath, nodeName: nodeName, directory: directory, eventLoops: eventLoops, manager: manager,
-                log: log, restart: requests.restart)
+                log: log, control: ProcessControl(request: requests.add, recovery: recovery))
             if manager?.notifyReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
             switch await requests.next() {
             case .stop(let reason):
@@ -29,6 +35,18 @@ package enum NodeProcess {
             case .restart:
                 log.notice("starts again with new settings")
                 await node.stop()
+            case .recover:
+                log.warning("stops, to recover without the other nodes")
+                await node.stop()
+                do throws(ExitFailure) {
+                    let lines: [String] = try NodeRecovery(configurationPath: configurationPath, nodeName: nodeName, directory: directory)
+                        .prepare(restore)
+                    for line in lines { log.warning("\(line)") }
+                    recovery = .success(lines)
+                } catch {
+                    log.error("can't recover, and goes on as before: \(error)")
+                    recovery = .failure(error)
+                }
             }
         }
     }

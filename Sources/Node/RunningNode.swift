@@ -1,5 +1,4 @@
 package import ClusterFile
-import Encryption
 import Foundation
 import Gateway
 package import Logging
@@ -21,11 +20,11 @@ package final class RunningNode: Sendable {
     private let log: Logger
     private let isStopped: Atomic<Bool> = Atomic(false)
 
-    /// `manager` is notified of the shards that the node leads. `restart` is called when the settings change, and has to restart this node. Without it, the
-    /// node keeps its settings. `eventLoops` defaults to a number that depends on the cores.
+    /// `manager` is notified of the shards that the node leads. Without `control`, the node keeps its settings, and runs on after its
+    /// removal. `eventLoops` defaults to a number that depends on the cores.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        restart: (@Sendable () -> Void)? = nil
+        control: ProcessControl? = nil
     ) async throws(ExitFailure) {
         let (loopCount, range) = (eventLoops ?? LoopPlacement.defaultCount(), LoopPlacement.countRange)
         guard range.contains(loopCount) else {
@@ -57,7 +56,8 @@ package final class RunningNode: Sendable {
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
         let parts = NodeParts(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
-            encryption: access.encryption, fileText: configuration.text, requests: requests, manager: manager, log: log)
+            encryption: access.encryption, facts: NodeFacts(users: users), fileText: configuration.text, requests: requests,
+            manager: manager, log: log)
         do {
             runtime = try await .start(parts, clientsMax: clientsMax, users: users, awaitsUsers: isNew)
         } catch {
@@ -72,7 +72,7 @@ package final class RunningNode: Sendable {
         let nodeUsers: NodeUsers = NodeUsers(files: filedUsers, changes: userChanges, isNew: isNew, directory: directory, runtime, log: log)
         watching = Self.watch(access, nodeUsers, log)
         self.requests = requests
-        let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, restart: restart)
+        let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, control: control)
         following = Task { await follower.run() }
         polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
     }
@@ -96,26 +96,17 @@ package final class RunningNode: Sendable {
 
     /// Until the task is cancelled.
     private static func watch(_ access: AccessFiles, _ users: NodeUsers, _ log: Logger) -> Task<Void, Never> {
-        access.encryption.map { logExpiry($0, log) }
-        return Task {
+        Task {
+            async let _: Void? = access.encryption.map { CertificateWatch($0, log: log) }?.run()
             async let _: Void = users.watch()
             await access.watch { change in
                 switch change {
                 case .users(let files): await users.use(files: files)
                 case .certificates:
                     log.notice("the certificates have been read again; new connections use them")
-                    access.encryption.map { logExpiry($0, log) }
                 case .problem(let text): log.error("\(text)")
                 }
             }
         }
-    }
-
-    private static func logExpiry(_ encryption: Encryption, _ log: Logger) {
-        guard encryption.expiresAt.timeIntervalSinceNow > 0 else {
-            return log.error("this node's certificate has expired, so peers and clients refuse it: make new ones with decree certificates")
-        }
-        let days = Int(encryption.expiresAt.timeIntervalSinceNow / 86_400)
-        if days < 30 { log.warning("this node's certificate expires in \(days) days: make new ones with decree certificates") }
     }
 }

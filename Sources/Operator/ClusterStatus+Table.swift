@@ -3,24 +3,48 @@ import Sharding
 
 /// The status as a table, with a row for each shard, a column for each datacenter, and a star at each leader.
 extension ClusterStatus {
-    package func table() -> String {
+    /// More shards are only counted, unless `listsAll`.
+    private static let listedMax: Int = 24
+
+    package func table(listsAll: Bool = false) -> String {
         var table = TextTable()
         table.append(
             [["cluster \(cluster)", ""]]
                 + nodes.map { [$0.datacenter, "\($0.name) \($0.client)", $0.status.map { "decree \($0.version)" } ?? ""] })
-        for shard in shardNames {
-            table.append([[shard, "keys: \(keys(of: shard))", "level \(level(of: shard))", ""]] + nodes.map { cell($0, shard) })
+        let rows: [(name: String, status: ClusterStatus)] = shardNames.enumerated().map { ($1, row($0)) }
+        if listsAll || rows.count <= Self.listedMax {
+            for (shard, row) in rows {
+                let size: [String] = row.size(of: shard).map { [$0.text] } ?? []
+                let head: [String] = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + size + [""]
+                table.append([head] + row.nodes.map { row.cell($0, shard) })
+            }
+        } else {
+            let counts: [[String]] = nodes.indices.map { node in
+                let states: [String] = rows.map { $1.cell($1.nodes[node], $0)[0].replacing(/\s\d+ %/, with: "") }
+                return Dictionary(grouping: states, by: \.self).sorted { $0.key > $1.key }.map { "\($1.count) \($0)" } + [""]
+            }
+            table.append([["\(rows.count) shards", "--all lists them", ""]] + counts)
         }
         table.append([["peers"]] + nodes.map { $0.status?.peers.map(text) ?? [""] })
         let unreachable = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
-        let lines = [mapLine, upgrade].compactMap(\.self) + (findingsOfChanges + findingsOfTransactions).map { "\($0.text) \($0.advice)" }
-        return table.text() + (lines + withMap.disputes + unreachable + withMap.olderCopies).map { PrintableText.line($0) + "\n" }.joined()
+        let findings: [ClusterFinding] = ClusterDiagnosis(self).findingsBesideTable
+        let causes: [String] = findings.filter { $0.weight == .failure }.flatMap { [$0.text, $0.advice, ""] }
+        let sums: String? = totals.isEmpty ? nil : totals.joined(separator: "; ")
+        let lines: [String] =
+            [sums, mapLine, upgrade].compactMap(\.self) + findings.filter { $0.weight != .failure }.map { "\($0.text) \($0.advice)" }
+        func joined(_ lines: [String]) -> String { lines.map { PrintableText.line($0) + "\n" }.joined() }
+        return joined(causes) + table.text() + joined(lines + withMap.disputes + unreachable + withMap.olderCopies)
     }
 
-    /// One line for each replica whose directory is an older copy, with what to do.
+    /// The replicas whose directories are older copies, with what to do. Many of one node share a line.
     private var olderCopies: [String] {
-        nodes.flatMap { node in
-            (node.status?.shards ?? []).compactMap { shard in shard.olderCopy.map { "\(node.name), \(shard.name): \($0)" } }
+        nodes.flatMap { node -> [String] in
+            let all: [(name: String, advice: String)] = (node.status?.shards ?? []).compactMap { shard in
+                shard.olderCopy.map { (shard.name, $0) }
+            }
+            let lines: [(name: String, advice: String)] =
+                all.count > Self.listedMax ? [(NameList.text(all.map(\.name)), all[0].advice)] : all
+            return lines.map { "\(node.name), \($0): \($1)" }
         }
     }
 

@@ -24,6 +24,8 @@ package struct ShardReport: Hashable, Sendable {
     package let tableHash: TableHash?
     /// Tables that differ while no hash has a quorum, as far as this replica knows.
     package let dispute: TableDispute?
+    /// Tells this group from one that a restore has made. 0 before the bootstrap.
+    package let genesisChecksum: UInt64
     package let configurationNumber: UInt64
     package let members: [Configuration.Member]
     /// An earlier configuration still governs some open slots, so its quorum is needed too.
@@ -76,6 +78,7 @@ package struct ShardReport: Hashable, Sendable {
         lastSlot = group.lastSlot
         tableHash = hashes.newest
         dispute = hashes.dispute ?? snapshots.dispute
+        genesisChecksum = group.genesisChecksum
         configurationNumber = group.configuration?.number ?? 0
         members = group.configuration?.members ?? []
         isConfigurationPending = group.isConfigurationPending

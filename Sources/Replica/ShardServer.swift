@@ -350,6 +350,7 @@ package final class ShardServer: CommandExecutor {
     private func answer(_ answer: ReplicaAnswer) {
         switch answer {
         case .applied(let command, let isLeader):
+            if command.kind == .late { senders.longCommandHasEnded() }
             procedures?.applied(command)
             // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
             let origin = NodeID(rawValue: command.session.node)

@@ -31,6 +31,8 @@ package enum AdministrationRequest: Hashable, Sendable {
     case callOff(shard: String)
     /// Commits or aborts a shard's part of a transaction whose other participants are lost; answered by `done`.
     case decide(shard: String, TransactionID, commits: Bool)
+    /// Gives a shard that was added the libraries of the others. Answered by `done` once it has them, and by `progress` until then.
+    case copyLibraries(shard: String)
     /// Concerns the whole node.
     case node(NodeRequest)
 }
@@ -45,6 +47,12 @@ package enum NodeRequest: Hashable, Sendable {
     case middle(shard: String)
     /// Nil says that another node has changed them.
     case users(UsersRequest?)
+    /// A backup has all writes that were acknowledged so long ago.
+    case noteBackup(millisecondsAgo: UInt32)
+    /// Answered by `done` before the node stops, to start again as a cluster of its own.
+    case recover
+    /// Answered by `bytes`: what that has found.
+    case reportRecovery
 }
 
 /// A change of the cluster's users.
@@ -84,6 +92,12 @@ extension Router {
                     return completion(.error("the cluster file does not say into which shard \(shard) is merged: write into: NAME"))
                 }
                 administer(ordinal, shard, .giveKeys(.mergeInto(target.rawValue)), completion)
+            }
+        case .copyLibraries(let shard):
+            withOrdinal(of: shard, completion) { ordinal in
+                let origin: Int? = cluster.history.origins.first.flatMap { cluster.ordinal(owning: cluster.history.firstKey(of: $0)) }
+                guard let origin, group(ordinal).isAdded else { return completion(.error("\(shard) does not stand under added:")) }
+                LibraryCopy(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).step(completion: completion)
             }
         case .addReplica(let shard, let isWitness):
             withOrdinal(of: shard, completion) { host?.addReplica(ofShard: $0, isWitness: isWitness, completion: completion) }

@@ -116,8 +116,13 @@ package enum Mutation: Sendable {
     /// Whether it removes keys that it does not name.
     package var isFlush: Bool {
         if case .write(let write) = self { return write.isFlush }
-        if case .transaction(let transaction) = self { return transaction.writes.contains(where: \.isFlush) }
+        if case .transaction(let transaction) = self { return transaction.commands.contains { $0.write?.isFlush ?? false } }
         return false
+    }
+
+    /// Whether it is a flush, or prepares one.
+    package var bringsFlush: Bool {
+        if case .twoPhase(.prepare(let prepare)) = self { Mutation.transaction(prepare.transaction).isFlush } else { isFlush }
     }
 
     /// The keyspace notifications for a key that the mutation has written or removed.

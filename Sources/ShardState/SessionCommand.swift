@@ -160,6 +160,9 @@ extension SessionCommand: ByteForm {
     /// Whether it is the commit of a transaction across shards.
     package static func isCommit(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == TwoPhaseCommand.Kind.commit.rawValue }
 
+    /// Whether it is a step of a split or a merge.
+    package static func isTransfer(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.transfer.rawValue }
+
     /// Whether the leader has to write the group's time into the command before it proposes it.
     package static func needsTime(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && hasTime(kind: bytes[1]) }
 

@@ -37,6 +37,10 @@ extension ClusterDescription {
                     """
             }
         }
+        let added: [(name: String, text: String)] = next.history.addedRanges
+        if let lost = history.addedRanges.first(where: { range in !added.contains { $0 == range } }) {
+            return "it changes the keys with which \(lost.name) was added: keep its line and added:, as DECREE CONFIG shows them"
+        }
         let (originals, nextOriginals) = (history.originalRanges, next.history.originalRanges)
         let (former, ranges) = (originals.map { "\($0.name) \($0.text)" }, nextOriginals.map { "\($0.name) \($0.text)" })
         guard former != ranges else { return obstacle(toSplitsOf: next) }
@@ -50,7 +54,7 @@ extension ClusterDescription {
         }
         let changed = ranges.first { !former.contains($0) } ?? former.first { !ranges.contains($0) } ?? ""
         return
-            "it gives keys to other shards than before (\(changed)): a new shard says with from: where its keys come from, and a merged one with into: where they go"
+            "it gives keys to other shards than before (\(changed)): a new shard says with from: where its keys come from, unless no shard has them, and a merged one with into: where they go"
     }
 
     /// A router asks a shard's source for the keys first. A source that never had them would answer from nothing.
@@ -65,6 +69,8 @@ extension ClusterDescription {
         }
         // This cluster may be several splits behind. Each shard comes after its source.
         var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })
+        for shard in next.shards where shard.isAdded { origins[shard.id] = shard.with(keys: next.history.firstRange(of: shard)) }
+        for shard in shards where shard.isAdded { origins[shard.id] = shard }
         for shard in next.shards where origins[shard.id] == nil {
             guard let origin = shard.source.flatMap({ origins[$0] }), origin.keys.contains(shard.keys.lower) else {
                 return "\(shard.name) names a shard after from: that does not have its keys: name the one that has them now"

@@ -27,6 +27,9 @@ extension ClusterDescription {
         try validateRanges()
         try rules.validateRanges()
         try validateFamilies()
+        guard !history.origins.isEmpty else {
+            throw ClusterProblem(field: "added", text: "the shards with which the cluster has begun can't stand here")
+        }
     }
 
     private func validateNodes() throws(ClusterProblem) {
@@ -97,6 +100,7 @@ extension ClusterDescription {
     /// A scan goes through the shards in the order of their keys. It still finds keys that move to a later shard meanwhile.
     private func validateSource(of shard: ShardDescription, _ field: String) throws(ClusterProblem) {
         guard let id = shard.source else { return }
+        guard !shard.isAdded else { throw ClusterProblem(field: "added", text: "\(shard.name) has from:, so it can't stand here") }
         guard let source = history[id], history.precedes(source, shard) else {
             throw ClusterProblem(
                 field: field + ".from", text: "name the shard that has had these keys: one whose keys come before '\(shard.keys.text)'")

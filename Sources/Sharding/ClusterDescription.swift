@@ -90,12 +90,14 @@ package struct ShardDescription: Hashable, Sendable {
     package let target: ShardID?
     /// Its merge is over, or its split has been called off.
     package let isRemoved: Bool
+    /// It has got keys that no shard had, while the cluster ran.
+    package let isAdded: Bool
 
     package init(
         id: ShardID, name: String, keys: KeyRange, preferredLeader: NodeID?, nodes: [NodeID]? = nil, source: ShardID? = nil,
-        witnesses: [NodeID] = [], target: ShardID? = nil, isRemoved: Bool = false
+        witnesses: [NodeID] = [], target: ShardID? = nil, isRemoved: Bool = false, isAdded: Bool = false
     ) {
-        (self.source, self.target, self.isRemoved) = (source, target, isRemoved)
+        (self.source, self.target, self.isRemoved, self.isAdded) = (source, target, isRemoved, isAdded)
         self.witnesses = witnesses
         self.id = id
         self.name = name
@@ -110,6 +112,6 @@ package struct ShardDescription: Hashable, Sendable {
     func with(keys: KeyRange) -> ShardDescription {
         ShardDescription(
             id: id, name: name, keys: keys, preferredLeader: preferredLeader, nodes: nodes, source: source, witnesses: witnesses,
-            target: target, isRemoved: isRemoved)
+            target: target, isRemoved: isRemoved, isAdded: isAdded)
     }
 }

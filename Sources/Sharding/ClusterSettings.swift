@@ -4,9 +4,12 @@ package import Paxos
 package struct ClusterSettings: Hashable, Sendable {
     package enum Reads: String, Hashable, Sendable, CaseIterable { case lease, quorum }
     package enum Transport: String, Hashable, Sendable, CaseIterable { case udp, tcp }
+    /// What the HTTP port asks of its clients. `users` includes TLS.
+    package enum Monitoring: String, Hashable, Sendable, CaseIterable { case open, tls, users }
 
     package var reads = Reads.lease
     package var transport = Transport.udp
+    package var monitoring: Monitoring = .open
     package var keyBytesMax = 4096
     package var valueBytesMax = 16 << 20
     /// How long a client waits for an outcome before it gets an error.

@@ -13,14 +13,15 @@ package struct ReplicaPlacement {
         for node in nodes { loads[node, default: 0] += 1 }
     }
 
-    /// Takes datacenters that have no replica of the shard yet first, and among their nodes the one with the fewest replicas. `leader` and `witnesses`
-    /// get one in any case. Returns the nodes in ascending order.
-    package mutating func choose(_ count: Int, leader: NodeID?, witnesses: [NodeID] = []) -> [NodeID] {
+    /// Takes datacenters that have no replica of the shard yet first. Among their nodes it prefers those of `kept`, which have been noted, and then
+    /// the one with the fewest replicas. `leader` and `witnesses` get one in any case. Returns the nodes in ascending order.
+    package mutating func choose(_ count: Int, leader: NodeID?, witnesses: [NodeID] = [], keeping kept: [NodeID] = []) -> [NodeID] {
+        for node in kept { loads[node, default: 0] -= 1 }
         var chosen = nodes.filter { $0.id == leader || witnesses.contains($0.id) }
         while chosen.count < count {
             let rest = nodes.filter { node in !chosen.contains { $0.id == node.id } }
-            func rank(_ node: NodeDescription) -> (Int, Int, NodeID) {
-                (chosen.count { $0.datacenter == node.datacenter }, loads[node.id] ?? 0, node.id)
+            func rank(_ node: NodeDescription) -> (Int, Int, Int, NodeID) {
+                (chosen.count { $0.datacenter == node.datacenter }, kept.contains(node.id) ? 0 : 1, loads[node.id] ?? 0, node.id)
             }
             guard let next = rest.min(by: { rank($0) < rank($1) }) else { break }
             chosen.append(next)

@@ -80,8 +80,13 @@ package struct ShardHistory: Hashable, Sendable {
 
     /// The shards and their ranges as they were before any split or merge. Nodes with different cluster files work together as long as these are
     /// the same: they agree on where each key is, or was.
-    package var originalRanges: [(name: String, text: String)] {
-        origins.map { shard in
+    package var originalRanges: [(name: String, text: String)] { firstTexts(of: origins) }
+
+    /// The same for the shards that were added later. A node that lacks one refuses its keys.
+    var addedRanges: [(name: String, text: String)] { firstTexts(of: shards.filter(\.isAdded)) }
+
+    private func firstTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
+        roots.map { shard in
             let keys: [KeyRange] = family(of: shard).map(\.keys)
             guard keys.count > 1 || isTarget(shard) else { return (shard.name, shard.keys.text) }
             let isWhole: Bool = hasMerges || zip(keys, keys.dropFirst()).allSatisfy { $0.upper == $1.lower }
@@ -89,8 +94,9 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    private var origins: [ShardDescription] {
-        shards.filter { $0.source == nil }.sorted { firstKey(of: $0).lexicographicallyPrecedes(firstKey(of: $1)) }
+    /// The shards with which the cluster has begun.
+    package var origins: [ShardDescription] {
+        shards.filter { $0.source == nil && !$0.isAdded }.sorted { firstKey(of: $0).lexicographicallyPrecedes(firstKey(of: $1)) }
     }
 
     /// The genesis checksum of one group identifies the cluster. Any group will do, as long as all nodes take the same. It must have been there when the

@@ -3,6 +3,8 @@
 struct StallReports {
     private static let slicesBetweenReportsMax = 256
 
+    /// The last one that was reported.
+    var stall: StorageStall?
     private var slices = 0
     private var reportAt = 1
 

@@ -31,6 +31,15 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
     package let milliseconds: Int
     package let obstacle: StorageObstacle
 
+    /// The other program, and what it does. Nil if the disk is full.
+    package var cause: String? {
+        switch obstacle {
+        case .lock(let holders): "\(Self.names(holders)) holds the lock of \(path)"
+        case .reader(let holders): "a reader, \(Self.names(holders)), keeps a transaction open on \(path)"
+        case .noRoom: nil
+        }
+    }
+
     package var description: String {
         let waiting = "waiting for \(milliseconds) ms so far"
         switch obstacle {

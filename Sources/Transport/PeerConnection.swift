@@ -15,6 +15,7 @@ protocol PeerConnectionDelegate: AnyObject {
     /// A key to send before this probe. A new connection needs one, since the peer may be another process.
     func datagramKey(before probe: UInt64, isNew: Bool) -> DatagramKey?
     func connectionEchoed(_ probe: UInt64)
+    func connectionRefused(asRemovedIn epoch: UInt64)
 }
 
 /// This node's stream to one peer. This node dials it, and uses it only for sending. The peer dials its own. On this one it sends back only
@@ -53,6 +54,8 @@ final class PeerConnection {
     private(set) var isPlain: Bool
     /// Whether the peer's process, and not only its kernel, has answered on this connection.
     private(set) var isAnswering = false
+    /// The peer has shown a certificate on this connection.
+    private var hasShownCertificate: Bool = false
 
     init(
         peer: NodeDescription, name: PeerName, codec: FrameCodec, limits: TransportLimits, encryption: Encryption?,
@@ -169,6 +172,8 @@ final class PeerConnection {
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         return try encryption.handler(dialling: peerName) { reason in
             let connection = bound.value
+            connection.hasShownCertificate = true
+            guard let reason else { return }
             connection.counts.drop(.certificate, "\(connection.peerName): refused the connection there: \(reason)")
         }
     }
@@ -251,6 +256,7 @@ extension PeerConnection: StreamDelegate {
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         guard frame.sender == peer else { throw .unknownSender(frame.sender) }
         while let section = try frame.nextSection() {
+            if case .link(.removed(let epoch)) = section { return delegate?.connectionRefused(asRemovedIn: epoch) ?? () }
             guard case .link(.echo(let number)) = section else { throw .malformed("only echoes come back on a connection") }
             guard number == probeNumber || number == probeNumber &- 1 else { continue }
             isAnswering = true
@@ -276,7 +282,9 @@ extension PeerConnection: StreamDelegate {
             counts.drop(.certificate, "\(peerName) refuses this node's certificate: its log says why")
         }
         // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP.
-        if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain }
+        // One with TLS never gets plain TCP, or a bad certificate would turn the encryption off.
+        let hasTLS: Bool = exchange(&hasShownCertificate, with: false) || stream.error.map(Encryption.isAlert) ?? false
+        if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain && !hasTLS }
         isAnswering = false
         channelByteCount = 0
         codec.reconnects(to: peer)

@@ -31,6 +31,7 @@ final class PeerLink {
     private var opener = DatagramOpener()
     /// Called when the peer first answers on a connection. It may be a new process.
     var onConnected: () -> Void = {}
+    var onRemoved: (NodeID, UInt64) -> Void = { _, _ in }
     private var isConnectionNew = false
 
     private var messagesSentByDatagram: UInt64 = 0
@@ -169,7 +170,7 @@ final class PeerLink {
 
     func received(_ message: LinkMessage) {
         switch message {
-        case .greeting, .datagramKey: break
+        case .greeting, .datagramKey, .removed: break
         case .probe(let number, _, _):
             // The echo goes to the address in the cluster file, not to where the probe seems to come from. So a spoofed probe can't make this node
             // send to other hosts.
@@ -219,6 +220,8 @@ extension PeerLink: PeerConnectionDelegate {
         guard reachability != nil, isNew || sealer.needsKey(at: now) else { return nil }
         return sealer.makeKey(before: probe, at: now)
     }
+
+    func connectionRefused(asRemovedIn epoch: UInt64) { onRemoved(peer, epoch) }
 
     func connectionEchoed(_ probe: UInt64) { sealer.echoed(probe) }
 

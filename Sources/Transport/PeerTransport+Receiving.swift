@@ -10,7 +10,7 @@ extension PeerTransport: DatagramDelegate {
         do throws(WireError) {
             guard let plain = decrypted(datagram) else { return }
             var frame = try codec.frame(datagram: plain)
-            guard let link = links[Int(frame.sender.rawValue)] else { throw .unknownSender(frame.sender) }
+            guard let link = link(from: frame.sender) else { throw .unknownSender(frame.sender) }
             // A node's key authenticates only frames from that node.
             if SealedDatagram.isOne(datagram), SealedDatagram.sender(of: datagram) != frame.sender.rawValue {
                 throw .uncertified(frame.sender)
@@ -30,6 +30,9 @@ extension PeerTransport: DatagramDelegate {
             counts.drop(error, "dropped a datagram: \(error)")
         }
     }
+
+    /// The codec also knows the nodes that have been removed.
+    private func link(from node: NodeID) -> PeerLink? { Int(node.rawValue) < links.count ? links[Int(node.rawValue)] : nil }
 
     func datagramErrorCaught() { counts.value.sendErrors += 1 }
 
@@ -71,7 +74,10 @@ extension PeerTransport: StreamDelegate {
 
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         counts.value.framesReceived += 1
-        guard let link = links[Int(frame.sender.rawValue)] else { throw .unknownSender(frame.sender) }
+        guard let link = link(from: frame.sender) else {
+            if let epoch = removed[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
+            throw .unknownSender(frame.sender)
+        }
         if let certified = stream.certifiedNames, !certified.contains(names[Int(link.peer.rawValue)]) { throw .uncertified(link.peer) }
         stream.sender = link.peer
         link.heard(on: .streamIn)
@@ -82,7 +88,7 @@ extension PeerTransport: StreamDelegate {
                     link.take(DatagramKey(number: number, bytes: bytes))
                 }
                 try takeHello(in: message, from: link.peer)
-                answer(message, to: link.peer, on: stream)
+                if case .probe(let number, _, _) = message { send(.echo(number: number), to: link.peer, on: stream) }
             } else {
                 try codec.checkHello(before: frame)
                 deliver(section, from: link, byDatagram: false)
@@ -107,12 +113,12 @@ extension PeerTransport: StreamDelegate {
 
     func streamClosed(_ stream: StreamHandler) { inbound[ObjectIdentifier(stream)] = nil }
 
-    /// Sends an echo back on the connection that brought the probe. If the connection can't take it now, the echo is dropped.
-    private func answer(_ message: LinkMessage, to peer: NodeID, on stream: StreamHandler) {
-        guard case .probe(let number, _, _) = message, let channel = stream.channel, channel.isWritable else { return }
+    /// Answers on a connection that the peer has dialled. If the connection can't take it now, the message is dropped.
+    private func send(_ message: LinkMessage, to peer: NodeID, on stream: StreamHandler) {
+        guard let channel = stream.channel, channel.isWritable else { return }
         var buffer = channel.allocator.buffer(capacity: 64)
         let frame = codec.openFrame(to: peer, in: &buffer)
-        buffer.writeSection(LinkMessage.echo(number: number))
+        buffer.writeSection(message)
         codec.closeFrame(frame, in: &buffer)
         counts.value.framesSent += 1
         counts.value.streamBytesSent += UInt64(buffer.readableBytes)

@@ -18,6 +18,8 @@ package struct TransportHandlers {
     package let onStreamsChanged: ([NodeID]) -> Void
     /// A peer has answered on a new connection. It may have been restarted, even if `onStreamsChanged` reported no outage.
     package let onConnected: () -> Void
+    /// A peer's map of this epoch says that this node has been removed.
+    package let onRemoved: (NodeID, _ epoch: UInt64) -> Void
     /// Takes one line. Lines that unknown senders can cause come at a bounded rate.
     package let log: (String) -> Void
 
@@ -25,9 +27,9 @@ package struct TransportHandlers {
         onEnvelope: @escaping (Envelope, ShardID) -> Void, onService: @escaping (ServiceMessage, NodeID, ShardID) -> Void,
         onNodeMessage: @escaping (NodeMessage, NodeID) -> Void = { _, _ in },
         onBroadcast: @escaping (Broadcast, NodeID) -> Void = { _, _ in }, onStreamsChanged: @escaping ([NodeID]) -> Void = { _ in },
-        onConnected: @escaping () -> Void = {}, log: @escaping (String) -> Void
+        onConnected: @escaping () -> Void = {}, onRemoved: @escaping (NodeID, UInt64) -> Void = { _, _ in }, log: @escaping (String) -> Void
     ) {
-        self.onConnected = onConnected
+        (self.onConnected, self.onRemoved) = (onConnected, onRemoved)
         self.onEnvelope = onEnvelope
         self.onService = onService
         self.onNodeMessage = onNodeMessage
@@ -59,6 +61,9 @@ package final class PeerTransport: NetworkPort {
     private(set) var links: [PeerLink?] = []
     /// Connections that other nodes have dialled.
     var inbound: [ObjectIdentifier: StreamHandler] = [:]
+
+    /// The nodes that the map has removed, each with the map's epoch.
+    private(set) var removed: [NodeID: UInt64] = [:]
 
     private var listeners: [any Channel] = []
     private var datagramSocket: (any Channel)?
@@ -107,8 +112,15 @@ package final class PeerTransport: NetworkPort {
                     counts: counts, lookUp: lookUp)
             }
             links[place]?.onConnected = handlers.onConnected
+            links[place]?.onRemoved = handlers.onRemoved
             if ticker != nil { links[place]?.start() }
         }
+    }
+
+    /// These nodes are told when they connect.
+    package func useRemoved(_ nodes: [NodeID: String], epoch: UInt64) {
+        for (id, name) in nodes { codec.add(id, named: name) }
+        removed = nodes.mapValues { _ in epoch }
     }
 
     package var counters: TransportCounters { counts.value }

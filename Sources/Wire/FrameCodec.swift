@@ -43,10 +43,12 @@ package final class FrameCodec {
     }
 
     /// A node keeps its number and its name for good.
-    package func addNodes(of cluster: ClusterDescription) {
-        names += repeatElement(0, count: max(0, cluster.nodeIndexCount - names.count))
+    package func addNodes(of cluster: ClusterDescription) { for node in cluster.nodes { add(node.id, named: node.name) } }
+
+    package func add(_ node: NodeID, named name: String) {
+        names += repeatElement(0, count: max(0, Int(node.rawValue) + 1 - names.count))
         peers += repeatElement(Peer(), count: names.count - peers.count)
-        for node in cluster.nodes { names[Int(node.id.rawValue)] = UInt32(truncatingIfNeeded: Checksum.of(Array(node.name.utf8))) }
+        names[Int(node.rawValue)] = UInt32(truncatingIfNeeded: Checksum.of(Array(name.utf8)))
     }
 
     // MARK: Versions

@@ -6,12 +6,14 @@ import NIOCore
 ///     probe      number u64, a `Hello` or nothing, then zeros to the section's end
 ///     echo       number u64: that of the probe
 ///     key        number u32, 32 bytes: encrypts the sender's datagrams from now on. Only on encrypted streams
+///     removed    epoch u64: the sender's map of this epoch says that the receiver has been removed. It answers a connection, which then ends
 package enum LinkMessage: Hashable, Sendable {
     case greeting
     /// Asks for an echo. In a datagram, the padding brings it to the largest size. So an echo shows that such datagrams get through.
     case probe(number: UInt64, hello: Hello?, padding: Int)
     case echo(number: UInt64)
     case datagramKey(number: UInt32, bytes: [UInt8])
+    case removed(epoch: UInt64)
 }
 
 /// The section kinds of messages between transports. The section's shard is 0. These numbers are the wire format, so none may ever get
@@ -21,6 +23,7 @@ enum LinkKind: UInt8 {
     case probe = 65
     case echo = 66
     case datagramKey = 67
+    case removed = 68
 }
 
 extension LinkMessage {
@@ -32,6 +35,7 @@ extension LinkMessage {
         case .probe: .probe
         case .echo: .echo
         case .datagramKey: .datagramKey
+        case .removed: .removed
         }
     }
 
@@ -42,7 +46,7 @@ extension LinkMessage {
             bytes.writeLittle(number)
             hello?.write(to: &bytes)
             bytes.writeRepeatingByte(0, count: padding)
-        case .echo(let number): bytes.writeLittle(number)
+        case .echo(let number), .removed(let number): bytes.writeLittle(number)
         case .datagramKey(let number, let key):
             bytes.writeLittle(number)
             bytes.writeBytes(key)
@@ -59,6 +63,7 @@ extension LinkMessage {
             let padding = reader.skipRest()
             self = .probe(number: number, hello: hello, padding: hello == nil ? rest : padding)
         case .echo: self = .echo(number: try reader.integer())
+        case .removed: self = .removed(epoch: try reader.integer())
         case .datagramKey:
             let number = try reader.integer(as: UInt32.self)
             let bytes = reader.rest()

@@ -188,7 +188,7 @@ import Testing
         (
             "shards:", "durability: low\nshards:",
             "cluster.yaml:6: durability: is not known here: the fields are "
-                + "cluster, nodes, replicas, shards, reads, transport, request-timeout, staleness, keyspace-events, family-delimiter, limits, tls, users, users-file"
+                + "cluster, nodes, replicas, placed, added, shards, reads, transport, monitoring, request-timeout, staleness, keyspace-events, family-delimiter, limits, tls, users, users-file"
         ),
         (
             "shards:", "keyspace-events: KEQ\nshards:",

@@ -122,8 +122,12 @@ extension ClusterTests {
             try cluster.apply(former.replacing(/dc1: \{.*/, with: "dc1: removed").replacing(/dc2: \{.*/, with: "dc2: removed"))
             try cluster.run(["status"] + endpoint, says: ["map: epoch 2, on dc3, dc4"])
 
+            for node in cluster.nodes.prefix(2) {
+                cluster.expect(cluster.process(node)?.wait(seconds: 30) == .exited(0), "\(node.name) goes on after its removal")
+            }
+
             // All replicas of the map are lost.
-            cluster.kill(cluster.nodes)
+            cluster.kill(Array(cluster.nodes.suffix(2)))
             for node in cluster.nodes.suffix(2) {
                 try FileManager.default.removeItem(atPath: cluster.data(of: node) + "/cluster.map/replica")
                 try cluster.start(node)

@@ -60,9 +60,11 @@ extension ClusterTests {
 
         @Test(.timeLimit(.minutes(3))) func alertsAndDashboardUseMetricsThatNodesHave() async throws {
             let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../monitoring").path
-            try await withCluster { cluster in
+            try await withCluster(try Cluster(settings: "tls: { certificates: ., plain: accept }")) { cluster in
+                try cluster.succeed("certificates", "--config", cluster.configuration, "--out", cluster.directory)
                 try cluster.startAll()
                 guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.succeed("backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", cluster.directory + "/backup")
                 let texts = { cluster.nodes.compactMap { HTTPClient.get("/metrics", from: $0.http)?.body } }
                 for file in ["alerts.yaml", "grafana.json"] {
                     let text = try String(contentsOfFile: "\(folder)/\(file)", encoding: .utf8)

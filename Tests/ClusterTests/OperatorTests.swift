@@ -24,8 +24,9 @@ extension ClusterTests {
                 cluster.expect(run.ending == .exited(code) && run.output.contains(text), "\(path), \(shards): \(run)")
             }
             try restore(backup, "  shard1: { keys: \"b*\" }", endsWith: 78, "b*")
-            try restore(backup, "  other: { keys: \"a*\" }", endsWith: 78, "'shard1'")
-            try restore(backup, "  shard1: { keys: \"a*\" }\n  shard2: { keys: \"b*\" }", endsWith: 78, "'shard1'")
+            try restore(backup, "  other: { keys: \"b*\" }", endsWith: 78, "it would be lost")
+            try restore(backup, "  shard1: { keys: \"..b\" }\n  shard2: { keys: \"b..\" }", endsWith: 0, "copied into the 2 shards")
+            try FileManager.default.removeItem(atPath: cluster.data(of: node))
             try restore(cluster.configuration, Self.oneShard, endsWith: 74, "decree backup")
             var bytes = try Data(contentsOf: URL(fileURLWithPath: backup))
             while let value = bytes.range(of: Data("precious".utf8)) { bytes[value.lowerBound] = 0 }

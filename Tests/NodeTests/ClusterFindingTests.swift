@@ -34,14 +34,16 @@ import Testing
     }
 
     /// Nil: the node does not answer.
-    private func findings(_ reports: [String?], downSince: [String: String] = [:]) throws -> [String] {
+    private func findings(_ reports: [String?], downSince: [String: String] = [:], withAdvice: Bool = false) throws -> [String] {
         let answers = reports.enumerated().map { place, report in
             let rest = report.map { "\"status\": \($0)" } ?? #""error": "Connection refused""#
             return #"{"name": "dc\#(place + 1)", "datacenter": "D\#(place + 1)", "client": "h:\#(place + 1)", \#(rest)}"#
         }
         let text = #"{"cluster": "demo", "nodes": [\#(answers.joined(separator: ","))]}"#
         let cluster = try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8))
-        return cluster.findings(downSince: downSince).map { "\($0.weight): \($0.text)" }
+        return ClusterDiagnosis(cluster).findings(downSince: downSince).map {
+            "\($0.weight): \($0.text)" + (withAdvice ? " \($0.advice)" : "")
+        }
     }
 
     private func missing(_ report: String) throws -> [String] {
@@ -57,8 +59,43 @@ import Testing
         let alone = status("dc3", role: "follower", leader: nil)
         #expect(
             try findings([nil, nil, alone], downSince: ["dc1": "noon", "dc2": "one"]) == [
-                "failure: shard1 has no leader: its commands wait.", "warning: D1 (dc1) does not answer since noon: Connection refused.",
+                "failure: dc1 and dc2 do not answer, so shard1 has no leader: its commands wait.",
+                "warning: D1 (dc1) does not answer since noon: Connection refused.",
                 "warning: D2 (dc2) does not answer since one: Connection refused.",
+            ])
+    }
+
+    @Test func manyShardsWithOneCauseHaveOneFinding() throws {
+        let one = status("dc3", role: "follower", leader: nil)
+        let shard = try #require(one.firstMatch(of: /(?s)\{\s*"name": "shard1".*?"followers": \[\]\s*\}/)).output
+        let many = one.replacing(shard, with: (1...200).map { shard.replacing("shard1", with: "shard\($0)") }.joined(separator: ","))
+        let found = try findings([nil, nil, many], downSince: ["dc1": "noon", "dc2": "one"])
+        #expect(found.count == 3)
+        #expect(found[0].hasPrefix("failure: dc1 and dc2 do not answer, so 200 of 200 shards have no leader"))
+        #expect(found[0].hasSuffix("shard1, shard2, shard3 and 197 more."))
+    }
+
+    @Test func aReplacementIsAdvisedOnlyBesideAMajority() throws {
+        let lost = status("dc3", role: "stranger", leader: nil)
+        let beside = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), lost], withAdvice: true)
+        #expect(beside.count == 1 && beside[0].contains("decree replace"))
+        let without = try findings(
+            [status("dc1", role: "follower", leader: nil), status("dc2", role: "stranger", leader: nil), lost], withAdvice: true)
+        #expect(without.count == 1 && without[0].contains("dc2 and dc3 have lost their replicas"))
+        #expect(without[0].contains("decree recover --endpoint h:1") && !without[0].contains("decree replace"))
+    }
+
+    @Test func aLeaderThatIsNotReadCountsOnlyWhileItsFollowersReachIt() throws {
+        #expect(try !findings([nil, nil, status("dc3", role: "follower")])[0].hasPrefix("failure"))
+        #expect(try findings([nil, nil, status("dc3", role: "follower", paths: ["dc1": "down"])])[0].hasPrefix("failure"))
+    }
+
+    @Test func aStallIsTheCauseOfAMissingLeader() throws {
+        let stall = #""stall": "a reader, process 7 (sqlite3), keeps a transaction open on ledger.sqlite","#
+        let reports = ["dc1", "dc2", "dc3"].map { status($0, role: "follower", leader: nil, more: $0 == "dc1" ? stall : "") }
+        #expect(
+            try findings(reports) == [
+                "failure: D1 (dc1) can't write shard1: a reader, process 7 (sqlite3), keeps a transaction open on ledger.sqlite."
             ])
     }
 

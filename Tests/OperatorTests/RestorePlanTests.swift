@@ -52,13 +52,13 @@ import Testing
         #expect(renamed.notes.count == 1)
     }
 
-    @Test func othersShardsAreRefused() throws {
+    @Test func otherShardsDoNotFitAsTheyAre() throws {
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        #expect(try refusal(cluster(shards: [("shard1", "b*")]))?.code == 78)
-        #expect(try refusal(cluster(shards: [("shard2", "a*")]))?.code == 78)
-        #expect(try refusal(cluster(shards: [("shard1", "a*"), ("shard2", "b*")]))?.code == 78)
-        #expect(try refusal(cluster(shards: [("shard2", "b*")]))?.description.contains("has no shard 'shard2'") == true)
+        #expect(try RestorePlan.fits(directory, cluster()))
+        for shards in [[("shard1", "b*")], [("shard2", "a*")], [("shard1", "a*"), ("shard2", "b*")]] {
+            #expect(try !RestorePlan.fits(directory, cluster(shards: shards)))
+        }
     }
 
     @Test func aChangedFileIsRefused() throws {

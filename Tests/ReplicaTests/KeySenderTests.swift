@@ -357,6 +357,16 @@ struct KeySenderTests {
         #expect(move.run { move.sender.stage == .finished } && !move.sender.holdsWrites)
     }
 
+    @Test func writesAreHeldSoonerOnceALongCommandHasEndedInVain() throws {
+        let move = try Move()
+        try move.source.run(.write(SetString(key: Self.key, value: [1])))
+        move.isLockedUnlessHeld = true
+        move.sender.start()
+        #expect(move.run { move.now > Instant.zero + .milliseconds(1_000) })
+        move.sender.longCommandHasEnded()
+        #expect(move.run { move.sender.holdsWrites } && move.now < Instant.zero + .milliseconds(5_000))
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()

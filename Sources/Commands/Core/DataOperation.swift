@@ -158,13 +158,14 @@ package struct OperationContext {
 /// Shows keys and values within a line of text.
 package struct Quoting {
     private let quote: (Bytes) -> String
+    private let countMax: Int
 
-    package init(_ quote: @escaping (Bytes) -> String) { self.quote = quote }
+    package init(countMax: Int = 4, _ quote: @escaping (Bytes) -> String) { (self.quote, self.countMax) = (quote, countMax) }
 
     package func callAsFunction(_ bytes: Bytes) -> String { quote(bytes) }
 
     package func callAsFunction(_ keys: [Bytes]) -> String {
-        keys.prefix(4).map(quote).joined(separator: " ") + (keys.count > 4 ? " … (\(keys.count) keys)" : "")
+        keys.prefix(countMax).map(quote).joined(separator: " ") + (keys.count > countMax ? " … (\(keys.count) keys)" : "")
     }
 }
 

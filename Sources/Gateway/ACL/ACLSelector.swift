@@ -15,7 +15,7 @@ struct ACLSelector: Hashable, Sendable {
     }
 
     /// The commands that are allowed, and the rules that led to them, in order.
-    private var commands: Set<ObjectIdentifier> = []
+    private(set) var commands: Set<ObjectIdentifier> = []
     private var commandRules = ["-@all"]
     private var keys: [KeyPattern] = []
     /// Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.

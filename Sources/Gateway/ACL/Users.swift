@@ -43,6 +43,13 @@ package struct Users: Sendable {
         byName.values.sorted { ($0.name != "default" ? 1 : 0, $0.name) < ($1.name != "default" ? 1 : 0, $1.name) }
     }
 
+    /// Whether this login, or a client without one, may send `DECREE STATUS`.
+    package func allowsStatus(to login: (name: String, password: [UInt8])?) -> Bool {
+        let named: User? = login.flatMap { login in byName[login.name].flatMap { login.password.withUnsafeBytes($0.accepts) ? $0 : nil } }
+        guard let user = login == nil ? unnamed : named, let status = CommandTable.named("decree|status") else { return false }
+        return user.selectors.contains { $0.commands.contains(ObjectIdentifier(status)) }
+    }
+
     subscript(name: String) -> User? { byName[name] }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.

@@ -43,6 +43,18 @@ enum DecreeCommands {
             return .administration(.readLog(shard: arguments.text(3), from: UInt64(slot)))
         },
         CommandSpecification(
+            "decree|libraries", arity: 3, .administrative, .server, since: "7.2.0",
+            "Gives a shard that was added the function libraries of the others; asked again until OK."
+        ) { arguments, _, _ in .administration(.copyLibraries(shard: arguments.text(2))) },
+        // `DECREE RECOVER NOW|REPORT`
+        CommandSpecification(
+            "decree|recover", arity: 3, .administrative, .server, since: "7.2.0",
+            "Makes a cluster of this node alone, NOW, and REPORTs what may be missing; use decree recover."
+        ) { arguments, _, _ in
+            guard arguments.isWord(2, "NOW") || arguments.isWord(2, "REPORT") else { throw RequestError.syntax }
+            return .administration(.node(arguments.isWord(2, "NOW") ? .recover : .reportRecovery))
+        },
+        CommandSpecification(
             "decree|map", arity: -2, .administrative, .server, since: "7.2.0",
             "Returns the cluster's map as JSON; decree apply changes it with CHECK, SET, TAKE and FINISH."
         ) { arguments, _, _ in .administration(.node(.map((2..<arguments.count).map(arguments.text)))) },
@@ -70,12 +82,16 @@ enum DecreeCommands {
             "decree|replace", arity: 4, .administrative, .server, since: "7.2.0",
             "Gives a node's place in a shard's group to its newest life; asked of the shard's leader."
         ) { arguments, _, _ in .administration(.replace(shard: arguments.text(2), node: arguments.text(3))) },
-        // `DECREE SNAPSHOT shard`, or `DECREE SNAPSHOT READ shard slot offset`
+        // `DECREE SNAPSHOT shard`, `DECREE SNAPSHOT READ shard slot offset`, or `DECREE SNAPSHOT SAVED milliseconds-ago`
         CommandSpecification(
             "decree|snapshot", arity: -3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
-            "Makes a snapshot of this node's replica of a shard: slot, bytes, hash; or READs a piece of one."
+            "Makes a snapshot of this node's replica of a shard: slot, bytes, hash; READs a piece of one; or notes that a backup is SAVED."
         ) { arguments, _, _ in
             if arguments.count == 3 { return .administration(.makeSnapshot(shard: arguments.text(2))) }
+            if arguments.isWord(2, "SAVED"), arguments.count == 4 {
+                guard let age = UInt32(exactly: try arguments.number(at: 3) as Int64) else { throw RequestError.notAnInteger }
+                return .administration(.node(.noteBackup(millisecondsAgo: age)))
+            }
             guard arguments.isWord(2, "READ"), arguments.count == 6 else { throw RequestError.syntax }
             let slot = try arguments.number(at: 4)
             let offset = try arguments.number(at: 5)

@@ -1,7 +1,7 @@
-import Sharding
+package import Sharding
 
 /// Summarizes a cluster file, and warns about surprising consequences.
-enum ClusterFindings {
+package enum ClusterFindings {
     private static let gapsShownMax = 4
 
     static func all(of cluster: ClusterDescription) -> [CheckFinding] {
@@ -16,7 +16,8 @@ enum ClusterFindings {
             return CheckFinding.sound(
                 "\(shard.name): keys \(shard.keys.text)" + source + target + names + (leader.map { ", led by \($0)" } ?? ""))
         }
-        return [size(of: cluster)] + nodes + shards + neededDatacenters(of: cluster) + [missingKeys(of: cluster)].compactMap { $0 }
+        return [size(of: cluster)] + nodes + shards + neededDatacenters(of: cluster) + neededNodes(of: cluster)
+            + [missingKeys(of: cluster)].compactMap { $0 }
     }
 
     private static func size(of cluster: ClusterDescription) -> CheckFinding {
@@ -31,11 +32,23 @@ enum ClusterFindings {
         )
     }
 
+    /// The warnings of `decree apply`.
+    package static func risks(of cluster: ClusterDescription) -> [String] {
+        let nodes: [CheckFinding] = neededNodes(of: cluster)
+        return (nodes + neededDatacenters(of: cluster, replicasMin: 3)).map(\.text)
+    }
+
+    private static func neededNodes(of cluster: ClusterDescription) -> [CheckFinding] {
+        let names: [String] = cluster.owners.filter { cluster.nodes(of: $0).count < 3 }.map(\.name)
+        guard cluster.nodes.count > 1, !names.isEmpty else { return [] }
+        return [.note("with fewer than 3 replicas, \(NameList.text(names)) \(names.count == 1 ? "survives" : "survive") no loss of a node")]
+    }
+
     /// Datacenters whose loss leaves some shards without a majority, in a cluster that has several.
-    private static func neededDatacenters(of cluster: ClusterDescription) -> [CheckFinding] {
+    private static func neededDatacenters(of cluster: ClusterDescription, replicasMin: Int = 1) -> [CheckFinding] {
         guard Set(cluster.nodes.map(\.datacenter)).count > 1 else { return [] }
         var lost: [String: [String]] = [:]
-        for shard in cluster.shards {
+        for shard in cluster.shards where cluster.nodes(of: shard).count >= replicasMin {
             let datacenters = cluster.nodes(of: shard).compactMap { cluster.node($0)?.datacenter }
             for (datacenter, count) in Dictionary(grouping: datacenters, by: \.self).mapValues(\.count)
             where datacenters.count - count < majority(of: datacenters.count) { lost[datacenter, default: []].append(shard.name) }

@@ -4,9 +4,9 @@ import Sharding
 
 /// `decree check`: whether a cluster file is valid, and whether a node would start with it on this machine. It uses the node's own code, and changes nothing.
 package struct StartCheck {
-    package let findings: [CheckFinding]
+    package private(set) var findings: [CheckFinding]
 
-    /// The exit code with which the node would end; 0 if it would start.
+    /// The exit code with which the node would end; 0 if it would start, and get in.
     package var exitCode: Int32 {
         for case .problem(let code) in findings.lazy.map(\.severity) { return code }
         return 0
@@ -37,6 +37,15 @@ package struct StartCheck {
         } catch {
             findings = [.problem(error)]
         }
+    }
+
+    /// Also finds what does not keep a node from starting, but others from accepting it. Without `nodeName`, that covers all files on this machine.
+    package mutating func addAccess(configurationPath: String, nodeName: String?) async {
+        guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
+        let access: AccessFindings = AccessFindings(cluster: cluster, configurationPath: configurationPath)
+        guard let nodeName else { return findings += await access.ofAllNodes() }
+        guard let node = cluster.node(named: nodeName) else { return }
+        findings += await access.of(node).filter { !findings.contains($0) }
     }
 
     /// Checks the node's certificates and users.

@@ -1,4 +1,5 @@
 import ClusterFile
+import NIOCore
 import Replica
 import Routing
 import Rows
@@ -17,8 +18,24 @@ extension MapFollower {
             case .map(let arguments): return try await reply(toMap: arguments.first?.uppercased(), Array(arguments.dropFirst()))
             case .middle(let shard): return .bytes(try middle(of: shard))
             case .users(let request): return await users.reply(to: request)
+            case .noteBackup(let age):
+                try await table.noteBackup(until: WallClock.microseconds() / 1000 - UInt64(age))
+                return .done
+            case .recover:
+                guard control != nil else {
+                    throw .configuration("this node runs inside another program: stop that, and use decree restore")
+                }
+                guard (try? await runtime.report().get())?.status.shards.contains(where: { $0.leader == nil || !$0.hasReplica }) == true
+                else {
+                    throw .configuration("every shard has a leader: there is nothing to recover")
+                }
+                end(.recover)
+                return .done
+            case .reportRecovery:
+                guard let recovery = control?.recovery else { throw .configuration("this process has not recovered its node: see its log") }
+                return .bytes(Array(try recovery.get().joined(separator: "\n").utf8))
             case .takeClusterFile(let text):
-                guard restart != nil else {
+                guard control != nil else {
                     throw .configuration("this node runs inside another program, whose files it leaves alone: use decree apply")
                 }
                 let file = try ParsedFile(text: text)
@@ -55,7 +72,7 @@ extension MapFollower {
 
     private func effect(of file: ParsedFile) throws(ExitFailure) -> FileEffect {
         let next = try configuration.changed(to: file)
-        if restart != nil, started.needsRestart(for: next.cluster) { return .restart }
+        if control != nil, started.needsRestart(for: next.cluster) { return .restart }
         return next.rows == configuration.rows ? .same : .live
     }
 
@@ -80,7 +97,7 @@ extension MapFollower {
         guard map.epoch >= epoch else { throw ClusterMap.conflict }
         guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }
         var (next, reply) = (try configuration.changed(to: file), AdministrationReply.done)
-        if restart != nil, next.file.rows != file.rows {
+        if control != nil, next.file.rows != file.rows {
             do throws(ExitFailure) {
                 try file.store(at: next.path)
                 next.file = file

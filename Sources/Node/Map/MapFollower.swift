@@ -1,5 +1,6 @@
 import ClusterFile
 import Logging
+import Paxos
 import Sharding
 
 /// Applies the map's changes to a running node, and answers operators' requests about the map. `run` handles one event at a time.
@@ -7,25 +8,27 @@ actor MapFollower {
     private(set) var configuration: NodeConfiguration
     let table: MapTable
     let users: NodeUsers
-    /// Restarts the node. Nil for an embedded node.
-    let restart: (@Sendable () -> Void)?
-    private let parts: NodeParts
-    private let runtime: NodeRuntimeHandle
+    /// Nil for an embedded node.
+    let control: ProcessControl?
+    let parts: NodeParts
+    let runtime: NodeRuntimeHandle
     private var port: MonitoringPort?
     /// Why the node could not adopt the newest map.
     private var failure: String?
     private var shown: StatusDocument.Map?
-    private var isRestarting = false
+    /// The process has been asked to stop this node.
+    private var isEnding: Bool = false
+    private var knowsOfRemoval: Bool = false
 
     init(
         _ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, users: NodeUsers,
-        restart: (@Sendable () -> Void)?
+        control: ProcessControl?
     ) {
         self.configuration = configuration
         self.parts = parts
         self.users = users
         self.runtime = runtime
-        self.restart = restart
+        self.control = control
         table = MapTable(runtime)
         port = MonitoringPort(configuration, parts, runtime)
     }
@@ -39,11 +42,13 @@ actor MapFollower {
         forgetAppliedEdits()
         await show()
         for await event in parts.requests.events {
-            let isOver = parts.requests.isFinished || isRestarting
+            let isOver = parts.requests.isFinished || isEnding
             switch event {
             case .found(let map):
                 if !isOver { await found(map) }
                 await show()
+            case .removed(let peer, let epoch):
+                if !isOver, epoch > self.epoch { leave(saying: "the map of \(configuration.cluster.node(peer)?.name ?? "a peer")") }
             case .request(let request, let answer):
                 let reply = isOver ? NodeRequests.busy : await reply(to: request)
                 await show()
@@ -97,18 +102,34 @@ actor MapFollower {
     }
 
     func restartIfNeeded() {
-        guard let restart, started.needsRestart(for: configuration.cluster) else { return }
-        isRestarting = true
-        restart()
+        if started.needsRestart(for: configuration.cluster) { end(.restart) }
+    }
+
+    func end(_ request: ProcessControl.Request) {
+        guard let control else { return }
+        isEnding = true
+        control.request(request)
+    }
+
+    /// A node that has never had a map may be one that `decree apply` is about to bring back.
+    private func leave(saying witness: String) {
+        guard !exchange(&knowsOfRemoval, with: true) else { return }
+        let advice: String = epoch == 0 ? "it waits until decree apply adds it again" : "its directory is of no more use"
+        parts.log.error("this node has been removed from the cluster, says \(witness): \(advice)")
+        if epoch > 0 { end(.stop(reason: "this node has been removed")) }
     }
 
     private var hasNewSettings: Bool { started.needsRestart(for: configuration.cluster.withAccess(of: started)) }
 
     private func found(_ map: ClusterMap) async {
+        guard map.epoch <= max(epoch, ClusterMap.firstEpoch) || map.rows.removedNodes[parts.node.id] == nil else {
+            return leave(saying: "the map")
+        }
+        knowsOfRemoval = false
         do throws(ExitFailure) {
             try await follow(map)
             // During a change, `decree apply` restarts the nodes one by one. A node that it has missed restarts by itself afterwards.
-            guard hasNewSettings, restart != nil, configuration.copy?.map.change == nil else { return }
+            guard hasNewSettings, control != nil, configuration.copy?.map.change == nil else { return }
             let next = try NodeConfiguration(path: configuration.path, nodeName: parts.node.name, directory: configuration.directory)
             _ = try AccessFiles.read(next.path, next.cluster, next.node)
             restartIfNeeded()
@@ -141,7 +162,7 @@ actor MapFollower {
     private func show() async {
         let difference = failure ?? (hasNewSettings ? "it has to start again for its new settings" : edits)
         let map = StatusDocument.Map(epoch: epoch, change: configuration.copy?.map.change, difference: difference)
-        if map != shown { await runtime.show(map) }
+        if map != shown { await runtime.show(map, removed: configuration.copy?.map.rows.removedNodes ?? [:]) }
         shown = map
     }
 }

@@ -12,6 +12,7 @@ struct MapTable: Sendable {
     private static let (epochKey, changeKey) = ("epoch", "change")
     /// `ClusterRows` does not list it, so a change of the users is none of the map.
     private static let usersKey: String = "users"
+    private static let backupKey: String = "backup"
     private static let interval = Duration.seconds(1)
     /// A node that has just started may be behind, and a new cluster has no map yet.
     private static let firstInterval = Duration.milliseconds(100)
@@ -20,7 +21,8 @@ struct MapTable: Sendable {
 
     /// Nil while the table is empty. The rows of `known` are not read again.
     func read(known: ClusterMap? = nil, isLocal: Bool = false) async throws(ExitFailure) -> ClusterMap? {
-        let head = try await values([Self.epochKey, Self.changeKey], isLocal: isLocal)
+        let head = try await values([Self.epochKey, Self.changeKey, Self.backupKey], isLocal: isLocal)
+        if let time = head[Self.backupKey].flatMap({ UInt64($0) }) { runtime.facts.noteBackup(until: time) }
         guard let epoch = head[Self.epochKey].flatMap({ Int($0) }) else { return nil }
         if let known, known.epoch == epoch { return ClusterMap(epoch: epoch, rows: known.rows, change: head[Self.changeKey]) }
         let keys = ClusterRows(values: try await values(ClusterRows.lists, isLocal: isLocal)).listedKeys
@@ -42,6 +44,15 @@ struct MapTable: Sendable {
         let reply = await runtime.execute(.mutation(.transaction(transaction)), at: .map(isLocal: false))
         guard case .outcome(.transaction(let outcomes)) = reply else { throw Self.failure(reply) }
         return outcomes != nil
+    }
+
+    /// `time` is in milliseconds since 1970. The other nodes find it with their next look at the map.
+    func noteBackup(until time: UInt64) async throws(ExitFailure) {
+        guard time > runtime.facts.backupTime ?? 0 else { return }
+        runtime.facts.noteBackup(until: time)
+        let write: SetString = SetString(key: Array(Self.backupKey.utf8), value: Array(String(time).utf8))
+        let reply: ServiceReply = await runtime.execute(.mutation(.write(write)), at: .map(isLocal: false))
+        if case .failed = reply { throw Self.failure(reply) }
     }
 
     func users(isLocal: Bool) async throws(ExitFailure) -> String? { try await values([Self.usersKey], isLocal: isLocal)[Self.usersKey] }

@@ -27,11 +27,13 @@ struct NodeConfiguration: Sendable {
         try checkMergesAreKept()
     }
 
-    /// A shard that an older file brings back would begin empty, and serve keys that are elsewhere.
+    /// A shard that an older file brings back would begin empty, and serve keys that are elsewhere. And nodes do not compare the
+    /// ranges of shards that were added.
     private func checkMergesAreKept() throws(ExitFailure) {
         guard let map = copy?.map, map.epoch > ClusterMap.firstEpoch, rows != map.rows,
             let agreed = try? map.rows.cluster(source: "the map"),
-            agreed.history.hasMerges || !agreed.removedShards.isEmpty, let obstacle = agreed.obstacle(to: cluster)
+            agreed.history.hasMerges || !agreed.removedShards.isEmpty || (agreed.shards + cluster.shards).contains(where: \.isAdded),
+            let obstacle = agreed.obstacle(to: cluster)
         else { return }
         throw .configuration("\(path) does not fit the map, since \(obstacle)")
     }

@@ -1,3 +1,4 @@
+import Paxos
 import Replica
 import Routing
 import Synchronization
@@ -7,6 +8,8 @@ final class NodeRequests: Sendable {
     enum Event: Sendable {
         case request(NodeRequest, answer: @Sendable (AdministrationReply) -> Void)
         case found(ClusterMap)
+        /// A peer's map says that this node has been removed.
+        case removed(by: NodeID, epoch: UInt64)
     }
 
     static let busy = AdministrationReply.refused("BUSY this node is stopping, or has many such requests waiting; try again")
@@ -23,6 +26,8 @@ final class NodeRequests: Sendable {
 
     /// A full queue drops the map. The next poll finds it again.
     func found(_ map: ClusterMap) { queue.continuation.yield(.found(map)) }
+
+    func removed(by peer: NodeID, epoch: UInt64) { queue.continuation.yield(.removed(by: peer, epoch: epoch)) }
 
     func finish() {
         finished.store(true, ordering: .relaxed)

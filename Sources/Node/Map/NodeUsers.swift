@@ -26,7 +26,7 @@ actor NodeUsers {
         self.isNew = isNew
     }
 
-    private static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
+    static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
 
     /// A node of an earlier release has only its copy of the map.
     static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileManager.default.fileExists(atPath: path(directory)) }
@@ -53,7 +53,13 @@ actor NodeUsers {
 
     /// Returns whether the map has answered.
     private func refresh(isLocal: Bool) async -> Bool {
-        do { if let stored = try await MapTable(runtime).users(isLocal: isLocal) { await follow(stored) } } catch { return false }
+        let stored: String?
+        do { stored = try await MapTable(runtime).users(isLocal: isLocal) } catch { return false }
+        if let stored { await follow(stored) }
+        // A map that has begun again lacks the changes, and new nodes would do without them.
+        if stored == nil, !isLocal, changes.version > 0 {
+            guard case .success = await MapTable(runtime).replaceUsers(nil, with: JSONText.of(changes)) else { return false }
+        }
         if exchange(&isNew, with: false) { await useCurrent() }
         return true
     }

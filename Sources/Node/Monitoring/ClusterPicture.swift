@@ -18,6 +18,8 @@ struct ClusterPicture: Codable, Hashable, Sendable {
         var keys: String
         /// The leader's name, as the node that leads says it.
         var leader: String?
+        /// How many keys it has, and their size, in words.
+        var size: String?
         /// In the order of the nodes.
         var replicas: [Replica]
     }
@@ -39,6 +41,8 @@ struct ClusterPicture: Codable, Hashable, Sendable {
     var nodes: [Node]
     var shards: [Shard]
     var findings: [ClusterFinding]
+    /// The sizes of all shards together, and the age of the newest backup.
+    var totals: [String]
 }
 
 extension ClusterPicture {
@@ -63,16 +67,18 @@ extension ClusterPicture {
                     lag: leader?.followers.first { $0.node == node.name }?.lag ?? 0, rate: traffic[node.name]?.shards[name])
             }
             return Shard(
-                name: name, keys: row.keys(of: name), leader: replicas.first(where: \.isLeader)?.node, replicas: replicas)
+                name: name, keys: row.keys(of: name), leader: replicas.first(where: \.isLeader)?.node, size: row.size(of: name).map(\.text),
+                replicas: replicas)
         }
         let rates = status.nodes.compactMap { node in traffic[node.name].map { (datacenter: node.datacenter, rate: $0.recent) } }
-        findings = (status.findings(downSince: downSince) + [ClusterFinding.slowness(rates)].compactMap { $0 }).worstFirst
+        totals = status.totals
+        findings = (ClusterDiagnosis(status).findings(downSince: downSince) + [ClusterFinding.slowness(rates)].compactMap { $0 }).worstFirst
     }
 }
 
 extension ClusterStatus {
     /// Returns the status of a single shard. With a thousand shards, searching all of them for each cell would take seconds.
-    func row(_ ordinal: Int) -> ClusterStatus {
+    package func row(_ ordinal: Int) -> ClusterStatus {
         var row = self
         let name = newestShards[ordinal].name
         for index in row.nodes.indices {

@@ -1,3 +1,4 @@
+import Encryption
 import Foundation
 import Gateway
 import HTTP
@@ -136,7 +137,12 @@ final class Monitor {
         guard let address = other.http else {
             return eventLoop.makeFailedFuture(PeerError(description: "the cluster file gives it no http port"))
         }
-        return HTTPFetch.get("/node.json", from: address, within: Self.reportTimeout, on: eventLoop).flatMapThrowing { bytes in
+        var encrypt: (@Sendable () throws -> any ChannelHandler)?
+        if cluster.settings.monitoring != .open, let encryption = parts.encryption {
+            encrypt = { try encryption.handler(dialling: other.name) { _ in } }
+        }
+        return HTTPFetch.get("/node.json", from: address, within: Self.reportTimeout, on: eventLoop, encrypt: encrypt).flatMapThrowing {
+            bytes in
             guard let document = try? JSONDecoder().decode(NodeDocument.self, from: Data(bytes)), document.status.node == other.name else {
                 throw PeerError(description: "\(address) does not answer as this node does")
             }

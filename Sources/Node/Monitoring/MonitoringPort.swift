@@ -1,7 +1,10 @@
+import Encryption
+import Gateway
 import HTTP
 import Logging
 import NIOCore
 import Sharding
+import Synchronization
 
 /// A node's HTTP port. If the port can't be opened, the node still serves its clients.
 struct MonitoringPort {
@@ -12,13 +15,17 @@ struct MonitoringPort {
     static func filesMax(nodes: Int) -> Int { HTTPLimits().connectionsMax + nodes }
 
     private let server: HTTPServer
+    private let access: HTTPAccess?
     private let monitor: NIOLoopBoundBox<Monitor>
+    private let peers: PeerNames
 
     /// Nil if the cluster file gives the node no such port.
     init?(_ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle) {
         let node = configuration.node
         guard let address = node.http else { return nil }
         server = HTTPServer()
+        let peers: PeerNames = PeerNames(configuration.cluster)
+        (self.peers, access) = (peers, Self.access(parts, peers))
         let eventLoop = server.eventLoop
         monitor = .makeBoxSendingValue(
             Monitor(cluster: configuration.cluster, node: node, parts, runtime, eventLoop: eventLoop), eventLoop: eventLoop)
@@ -26,7 +33,21 @@ struct MonitoringPort {
         open(at: node.listening(for: address), isFirst: true, parts.log)
     }
 
-    func use(_ cluster: ClusterDescription) { server.eventLoop.execute { [monitor] in monitor.value.cluster = cluster } }
+    /// Nodes show their certificates instead of a password. The checks of a supervisor need neither.
+    private static func access(_ parts: NodeParts, _ peers: PeerNames) -> HTTPAccess? {
+        let level: ClusterSettings.Monitoring = parts.groups.cluster.settings.monitoring
+        guard level != .open, let encryption = parts.encryption else { return nil }
+        return HTTPAccess { trusted in
+            encryption.handler(forBrowser: { if peers.contains(anyOf: $0) { trusted() } })
+        } allows: { path, login in
+            level == .tls || ["/health", "/ready"].contains(path) || parts.facts.users.allowsStatus(to: login)
+        }
+    }
+
+    func use(_ cluster: ClusterDescription) {
+        peers.use(cluster)
+        server.eventLoop.execute { [monitor] in monitor.value.cluster = cluster }
+    }
 
     /// The node's event loop must still run.
     func stop() async {
@@ -35,9 +56,9 @@ struct MonitoringPort {
     }
 
     private func open(at address: Address, isFirst: Bool, _ log: Logger) {
-        server.listen(at: address) { [monitor] in monitor.value.respond(to: $0) }.whenComplete { result in
+        server.listen(at: address, access: access) { [monitor] in monitor.value.respond(to: $0) }.whenComplete { result in
             switch result {
-            case .success: log.notice("monitoring at http://\(address)/")
+            case .success: log.notice("monitoring at \(access == nil ? "http" : "https")://\(address)/")
             case .failure(let error):
                 if isFirst {
                     log.error(
@@ -47,4 +68,14 @@ struct MonitoringPort {
             }
         }
     }
+}
+
+private final class PeerNames: Sendable {
+    private let names: Mutex<[String]>
+
+    init(_ cluster: ClusterDescription) { names = Mutex(cluster.nodes.map(\.name)) }
+
+    func use(_ cluster: ClusterDescription) { names.withLock { $0 = cluster.nodes.map(\.name) } }
+
+    func contains(anyOf others: [String]) -> Bool { names.withLock { $0.contains(where: others.contains) } }
 }

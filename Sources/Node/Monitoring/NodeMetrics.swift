@@ -41,6 +41,17 @@ struct NodeMetrics {
                     1, ("cluster", status.cluster), ("node", status.node), ("datacenter", PrintableText.line(status.datacenter)),
                     ("version", status.version))
             ])
+        if let age = status.backupAgeSeconds {
+            metrics.gauge(
+                "decree_backup_age_seconds", "How old the writes may be that the newest backup lacks; missing before the first one.",
+                Double(age))
+        }
+        guard let certificate = status.certificate else { return }
+        metrics.gauge(
+            "decree_certificate_expiry_seconds", "How long the node's certificate holds, and those of its authority.",
+            [("node", certificate.expiresInSeconds), ("authority", certificate.authorityExpiresInSeconds)].compactMap { name, seconds in
+                seconds.map { .init(Double($0), ("certificate", name)) }
+            })
     }
 
     private mutating func writeCommands() {
@@ -125,6 +136,8 @@ struct NodeMetrics {
         metrics.gauge(
             "decree_shard_staleness_seconds", "How old the replica's table may be; missing where nothing bounds it.",
             each { $0.stalenessMilliseconds.map { Double($0) / 1000 } })
+        metrics.gauge("decree_shard_keys", "The keys in this replica's table.", each { $0.keyCount.map { Double($0) } })
+        metrics.gauge("decree_shard_stalled", "1 while another program keeps the replica from writing.", each { $0.stall == nil ? 0 : 1 })
         metrics.gauge("decree_shard_has_room", "0 where the disk has less room than its reserve.", each { $0.hasRoom == false ? 0 : 1 })
         metrics.gauge(
             "decree_shard_fetches_snapshot", "1 while the replica needs a snapshot from another node.", each { $0.fetching == nil ? 0 : 1 })

@@ -15,6 +15,9 @@ struct AccessFiles: Sendable {
     init(configurationPath: String, cluster: ClusterDescription, node: String) throws(ConfigurationProblem) {
         self.configurationPath = configurationPath
         guard let settings = cluster.encryption else {
+            guard cluster.settings.monitoring == .open else {
+                throw ConfigurationProblem(file: configurationPath, line: nil, text: "monitoring: it needs the certificates of tls:")
+            }
             encryption = nil
             return
         }
@@ -38,11 +41,13 @@ struct AccessFiles: Sendable {
     static func openText(_ node: NodeDescription) -> String { "everybody who reaches \(node.client) may read and write everything" }
 
     /// A relative path in the cluster file is relative to that file's folder.
-    private static func path(_ path: String, besides configurationPath: String) -> String {
+    static func path(_ path: String, besides configurationPath: String) -> String {
         URL(fileURLWithPath: path, relativeTo: URL(fileURLWithPath: configurationPath).deletingLastPathComponent()).path
     }
 
-    func users(_ cluster: ClusterDescription) throws(ConfigurationProblem) -> Users {
+    func users(_ cluster: ClusterDescription) throws(ConfigurationProblem) -> Users { try Self.users(cluster, of: configurationPath) }
+
+    static func users(_ cluster: ClusterDescription, of configurationPath: String) throws(ConfigurationProblem) -> Users {
         switch cluster.users {
         case nil: return .everybody
         case .text(let text, let firstLine): return try Self.users(text, file: configurationPath, firstLine: firstLine)

@@ -34,7 +34,7 @@ final class NodeRuntime {
         shards.transport = transport
         shards.roleStatus = roleStatus
         host = ShardHost(parts, shards: shards)
-        describer = StatusSource(node: node, shards: shards, disk: parts.disk)
+        describer = StatusSource(parts, shards: shards)
         let router = Router(
             cluster: cluster, shards: host.executors, describer: describer, random: { UInt64.random(in: .min ... .max) },
             clock: RouterClock(
@@ -67,7 +67,8 @@ final class NodeRuntime {
                 onConnected: {
                     shards.gateway?.scripts.share()
                     shards.gateway?.sentinelClients.shareHosts()
-                }, log: { [log = parts.log] in log.notice("\($0)") }))
+                }, onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
+                log: { [log = parts.log] in log.notice("\($0)") }))
     }
 
     /// Fails if a port can't be opened.
@@ -85,6 +86,11 @@ final class NodeRuntime {
     }
 
     var mapLevel: UInt16 { shards.router?.map?.featureLevel ?? 0 }
+
+    func show(_ map: StatusDocument.Map, removed: [NodeID: String]) {
+        describer.map = map
+        ports?.peers.useRemoved(removed, epoch: UInt64(map.epoch))
+    }
 
     func tellPeers(_ notice: NodeNotice) { shards.broadcast(notice.broadcast()) }
 

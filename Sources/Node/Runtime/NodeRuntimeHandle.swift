@@ -31,6 +31,8 @@ final class NodeRuntimeHandle: Sendable {
         groups = Mutex(parts.groups)
     }
 
+    var facts: NodeFacts { parts.facts }
+
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
 
     /// Throws if a port can't be opened.
@@ -110,7 +112,7 @@ final class NodeRuntimeHandle: Sendable {
         }
     }
 
-    func show(_ map: StatusDocument.Map) async { await onEveryLoop { $0.describer.map = map } }
+    func show(_ map: StatusDocument.Map, removed: [NodeID: String]) async { await onEveryLoop { $0.show(map, removed: removed) } }
 
     /// The first loop comes first: it passes messages on to the groups of the others.
     private func onEveryLoop(_ work: @escaping @Sendable (NodeRuntime) -> Void) async {
@@ -119,8 +121,9 @@ final class NodeRuntimeHandle: Sendable {
 
     /// Replaces the ACL users.
     func use(_ users: Users) -> EventLoopFuture<Void>? {
+        facts.users = users
         // Under the lock, so that nothing comes to an event loop that has ended.
-        groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.use(users) } }
+        return groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.use(users) } }
     }
 
     func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }

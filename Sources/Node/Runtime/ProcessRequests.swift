@@ -4,10 +4,7 @@ import Processes
 /// The requests to a node's process: stop (SIGTERM, SIGINT and optionally the end of standard input), or restart with a new cluster file. Requests are queued
 /// until `next` is called.
 struct ProcessRequests {
-    enum Request: Hashable, Sendable {
-        case stop(reason: String)
-        case restart
-    }
+    typealias Request = ProcessControl.Request
 
     private let stream: AsyncStream<Request>
     private let sink: AsyncStream<Request>.Continuation
@@ -28,7 +25,7 @@ struct ProcessRequests {
     }
 
     /// May be called on any thread.
-    var restart: @Sendable () -> Void { { [sink] in sink.yield(.restart) } }
+    var add: @Sendable (Request) -> Void { { [sink] in sink.yield($0) } }
 
     /// Waits for the next request.
     func next() async -> Request {

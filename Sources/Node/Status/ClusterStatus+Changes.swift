@@ -21,11 +21,12 @@ extension ClusterStatus {
         nodes.compactMap { $0.status?.map?.replica }.max { $0.configuration < $1.configuration }?.voters ?? []
     }
 
-    package var findingsOfChanges: [ClusterFinding] {
+    /// Without `hasMajorities`, the map's trouble has the same cause as that of the shards.
+    func findingsOfChanges(hasMajorities: Bool) -> [ClusterFinding] {
         guard let map = newestMap else { return [] }
         var steps = newestShards.indices.flatMap { row($0).steps }
         if steps.count > Self.stepsShownMax { steps[Self.stepsShownMax...] = ["\(steps.count - Self.stepsShownMax) more"] }
-        var findings = nodes.compactMap { finding(of: $0, newestEpoch: map.epoch) }
+        var findings = hasMajorities ? nodes.compactMap { finding(of: $0, newestEpoch: map.epoch) } : []
         let parts = [
             map.change.map { "A change is under way: \($0)." }, steps.isEmpty ? nil : "Still to do: \(steps.joined(separator: "; ")).",
         ].compactMap(\.self)
@@ -33,7 +34,7 @@ extension ClusterStatus {
             findings.append(.init(weight: .passing, text: parts.joined(separator: " "), advice: "Run decree apply, unless it is running."))
         }
         let voting = nodes.filter { ["leader", "follower"].contains($0.status?.map?.replica?.role) }
-        if !mapVoters.isEmpty, voting.allSatisfy({ $0.status?.map?.replica?.leader == nil }) {
+        if hasMajorities, !mapVoters.isEmpty, voting.allSatisfy({ $0.status?.map?.replica?.leader == nil }) {
             findings.append(
                 .init(
                     weight: .warning, text: "Nobody leads the map, so decree apply has to wait.",

@@ -83,7 +83,8 @@ package struct StatusComposer {
             olderCopy: report.olderCopy.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
             keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil,
             undecidedCount: report.transactions.isEmpty ? nil : report.transactions.count,
-            undecided: report.transactions.isEmpty ? nil : report.transactions.prefix(Self.transactionsMax).map(transaction))
+            undecided: report.transactions.isEmpty ? nil : report.transactions.prefix(Self.transactionsMax).map(transaction),
+            genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum))
     }
 
     private static let transactionsMax: Int = 16

@@ -21,6 +21,16 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var transport: Transport
     /// Nil from release 0.1.0.
     package var map: Map?
+    /// How long ago the last write was acknowledged that the newest backup surely has. Nil if this node knows of no backup.
+    package var backupAgeSeconds: Int64?
+    /// Nil without TLS.
+    package var certificate: Certificate?
+
+    /// Negative once it has expired.
+    package struct Certificate: Codable, Hashable, Sendable {
+        package var expiresInSeconds: Int64
+        package var authorityExpiresInSeconds: Int64?
+    }
 
     /// The cluster's map, as far as this node knows it.
     package struct Map: Codable, Hashable, Sendable {
@@ -112,6 +122,13 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         /// How many transactions across shards have waited here for more than a second, and the oldest of them. Nil if there are none.
         package var undecidedCount: Int?
         package var undecided: [Transaction]?
+        /// Tells this group from one that a restore has made. Nil before the bootstrap, and before release 0.3.0.
+        package var genesis: String?
+        /// The keys of all databases in this replica's table, and the size of its file.
+        package var keyCount: UInt64?
+        package var tableBytes: UInt64?
+        /// Another program that keeps this replica from writing its files.
+        package var stall: String?
     }
 
     package struct Transaction: Codable, Hashable, Sendable {

@@ -1,3 +1,4 @@
+import Encryption
 import Gateway
 import Glibc
 import Loops
@@ -34,21 +35,16 @@ final class StatusSource: NodeDescriber {
     }
 
     var map = StatusDocument.Map()
-    private let node: NodeDescription
+    private let parts: NodeParts
     private let shards: NodeShards
-    private let disk: DiskUsage
     private let startedAt = WallClock.microseconds()
 
-    init(node: NodeDescription, shards: NodeShards, disk: DiskUsage) {
-        self.disk = disk
-        self.node = node
-        self.shards = shards
-    }
+    init(_ parts: NodeParts, shards: NodeShards) { (self.parts, self.shards) = (parts, shards) }
 
     private var cluster: ClusterDescription { shards.groups.cluster }
 
     func statusJSON(completion: @escaping (String) -> Void) {
-        disk.refresh()
+        parts.disk.refresh()
         gather { document, _ in completion(JSONText.of(document)) }
     }
 
@@ -94,12 +90,23 @@ final class StatusSource: NodeDescriber {
     }
 
     private func document(_ states: [ShardID: ShardState], _ peers: [PeerStatus], _ counters: TransportCounters) -> StatusDocument {
-        let sizes = disk.sizes.replicas
-        var document = StatusComposer(cluster).document(of: node, map: map, peers: peers, counters) { shard in
+        let sizes = parts.disk.sizes.replicas
+        var document = StatusComposer(cluster).document(of: parts.node, map: map, peers: peers, counters) { shard in
             // Another loop may not know a new shard yet.
             StatusComposer.Group(
                 report: states[shard.id]?.report, remoteLeader: states[shard.id]?.remoteLeader, fileBytes: sizes[shard.name]?.total)
         }
+        for (index, shard) in cluster.shards.enumerated() where document.shards[index].hasReplica {
+            guard let files = parts.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
+            document.shards[index].stall = files.ledger.stall?.cause ?? files.table.stall?.cause
+            guard document.shards[index].hasKeys else { continue }
+            document.shards[index].keyCount = files.table.keyCount
+            document.shards[index].tableBytes = sizes[shard.name].map { $0.table + $0.tableLog }
+        }
+        document.backupAgeSeconds = parts.facts.backupTime.map {
+            max(0, Int64(WallClock.microseconds() / 1000) - Int64(clamping: $0)) / 1000
+        }
+        document.certificate = parts.encryption.map { StatusDocument.Certificate($0.expiry) }
         document.processID = getpid()
         document.uptimeSeconds = Int64((WallClock.microseconds() &- startedAt) / 1_000_000)
         document.clients = shards.gateway?.connectedClients ?? 0

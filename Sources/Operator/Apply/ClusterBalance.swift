@@ -1,6 +1,4 @@
-package import ClusterFile
 package import Node
-import RESP
 package import Sharding
 
 /// `decree balance`: suggests edits of the cluster file that even out the nodes' load. It depends only on the file and the nodes' status, and changes nothing.
@@ -105,58 +103,5 @@ extension ClusterBalance.Advice: CustomStringConvertible {
         case .split(let shard, let byteCount):
             "\(shard): split it, it has \(byteCount >> 20) MiB: see \"Splitting a shard\" in docs/running.md"
         }
-    }
-}
-
-extension ClusterBalance {
-    /// Asks the nodes of the cluster file at `path`. With `splitting`, the report is only about these shards.
-    package static func report(path: String, splitting: [String], _ access: NodeAccess) throws(ExitFailure) -> [String] {
-        let file = try ParsedFile(path: path)
-        let cluster = file.cluster
-        let status = ClusterStatus.gather(cluster, access)
-        let ending = "write this into \(path), and run decree apply"
-        var lines: [String] = []
-        for shard in splitting { lines += try split(shard, file, status, access) }
-        guard splitting.isEmpty else { return lines + [ending] }
-        guard status.nodes.allSatisfy({ $0.status != nil }) else {
-            let unreachable = status.nodes.filter { $0.status == nil }.map(\.name).joined(separator: ", ")
-            throw .unavailable("\(unreachable) of \(path) do not answer, so nobody knows what every node has to do")
-        }
-        let advice = ClusterBalance(cluster, status).advice
-        guard !advice.isEmpty else { return ["every node has about the same to do: there is nothing to change"] }
-        for item in advice {
-            lines.append(item.description)
-            guard case .split(let shard, _) = item else { continue }
-            do throws(ExitFailure) { lines += try split(shard, file, status, access) } catch { lines.append("\(error)") }
-        }
-        return lines + [ending]
-    }
-
-    /// Returns the lines that replace the shard's line. Both halves keep its other fields.
-    private static func split(_ name: String, _ file: ParsedFile, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure)
-        -> [String]
-    {
-        let names = file.cluster.owners.map(\.name)
-        guard let shard = file.cluster.owners.first(where: { $0.name == name }) else {
-            throw .configuration("there is no shard '\(name)': the shards are \(names.prefix(16).joined(separator: ", "))")
-        }
-        guard let leader = status.leader(of: name) else {
-            throw .unavailable("\(name) has no leader at the moment: look with decree status")
-        }
-        let reply: Reply
-        do throws(QueryError) { reply = try status.ask(leader, ["MIDDLE", name], access, seconds: 60) } catch {
-            throw .unavailable(error.reason)
-        }
-        // The file may name a delimiter that the nodes do not know yet.
-        guard case .bulk(let key) = reply, case let middle = file.cluster.settings.families.start(of: key), shard.keys.contains(middle),
-            middle != shard.keys.lower
-        else { throw .configuration("\(leader) has other keys or families for \(name) than the file: run decree apply first") }
-        let halves = shard.keys.halves(at: middle)
-        let taken: [String] = (file.cluster.shards + file.cluster.removedShards).map(\.name)
-        let newName = (2...taken.count + 2).map { "\(name.prefix(59))-\($0)" }.first { !taken.contains($0) } ?? name
-        let fields = file.rows.fields(ofShard: name).filter { !$0.hasPrefix("keys:") }
-        let lower = ["keys: '\(halves.lower)'"] + fields
-        let upper = ["keys: '\(halves.upper)'", "from: \(name)"] + fields.filter { !$0.hasPrefix("from:") }
-        return ["  \(name): { \(lower.joined(separator: ", ")) }", "  \(newName): { \(upper.joined(separator: ", ")) }"]
     }
 }

@@ -1,6 +1,7 @@
 package import ClusterFile
 import Foundation
 import Node
+import RESP
 import Sharding
 
 /// `decree apply`: writes the cluster file into the map, splits and merges shards, and brings their replicas to the nodes that the file names, while the cluster serves.
@@ -8,7 +9,7 @@ package struct ClusterChange {
     private let cluster: ClusterDescription
     private let path: String
     private let access: NodeAccess
-    private let map: MapChange
+    let map: MapChange
     private let waitSeconds: Int
     private var changes: ShardChanges
 
@@ -17,12 +18,16 @@ package struct ClusterChange {
     /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` is the timeout for a move without progress. With `epoch`, the map has to be
     /// at that epoch.
     package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int) throws(ExitFailure) {
-        let file = try ParsedFile(path: configurationPath)
-        cluster = file.cluster
-        path = configurationPath
+        try self.init(
+            try ParsedFile(path: configurationPath), path: configurationPath, access: access, epoch: epoch, waitSeconds: waitSeconds)
+    }
+
+    init(_ file: ParsedFile, path: String, access: NodeAccess, epoch: Int?, waitSeconds: Int) throws(ExitFailure) {
+        self.path = path
         self.access = access
-        map = try MapChange(file, path: configurationPath, access: access, waitSeconds: waitSeconds)
-        if let epoch, epoch != map.former.epoch, map.former.rows != file.rows { throw ClusterMap.conflict }
+        map = try MapChange(file, path: path, access: access, waitSeconds: waitSeconds)
+        cluster = map.file.cluster
+        if let epoch, epoch != map.former.epoch, map.former.rows != map.file.rows { throw ClusterMap.conflict }
         self.waitSeconds = waitSeconds
         changes = ShardChanges(to: cluster, output: printNow)
     }
@@ -39,7 +44,7 @@ package struct ClusterChange {
         let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
         let lines =
             map.plan + removals.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
-        for line in lines { printNow(line) }
+        for line in lines + ClusterFindings.risks(of: cluster).map({ "warning: \($0)" }) { printNow(line) }
         if lines.isEmpty { printNow("every shard is where \(path) wants it: there is nothing to do") }
         return !lines.isEmpty
     }
@@ -56,10 +61,14 @@ package struct ClusterChange {
             let status = map.status().withMap
             guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw ClusterMap.conflict }
             guard let round = changes.advance(status, at: time(nil), ask: commands(status)) else {
+                try finishAddedShards()
                 try map.finish()
                 printNow("every shard is where \(path) wants it")
                 for shard in cluster.shards where shard.target != nil {
                     printNow("\(shard.name) is empty: with removed: true, its replicas go")
+                }
+                if let added = map.file.rows.values["settings/added"], added != map.former.rows.values["settings/added"] {
+                    printNow("a node that joins later needs this line in its file: added: \(added)")
                 }
                 return
             }
@@ -167,6 +176,20 @@ package struct ClusterChange {
             return final == nil ? text : nil
         }
         if let final { throw .configuration(final) }
+    }
+
+    /// A shard for keys that had none gets nothing from a split.
+    private func finishAddedShards() throws(ExitFailure) {
+        for shard in cluster.owners where shard.isAdded {
+            try map.wait {
+                let status: ClusterStatus = map.status()
+                guard let leader = status.leader(of: shard.name) else {
+                    return "\(shard.name) has no leader: it begins once all nodes answer"
+                }
+                let reply: Result<Reply, QueryError> = commands(status)(leader, ["LIBRARIES", shard.name], 15)
+                return (try? reply.get()) == .ok ? nil : "\(shard.name) lacks the function libraries (\(reply)): run this again"
+            }
+        }
     }
 
     private func commands(_ status: ClusterStatus) -> ShardChanges.Ask {

@@ -1,6 +1,7 @@
 import ClusterFile
 import Foundation
 import Node
+import Paxos
 import RESP
 import Sharding
 
@@ -11,7 +12,8 @@ struct MapChange {
     /// The same as `former` where the map has the file already.
     let next: ClusterMap
     let former: ClusterMap
-    private let file: ParsedFile
+    /// The operator's file, with what the cluster remembers.
+    let file: ParsedFile
     private let path: String
     private let access: NodeAccess
     private let waitSeconds: Int
@@ -23,8 +25,8 @@ struct MapChange {
     private static let timeoutSeconds = 30
 
     /// Reads the map, and asks the nodes. Throws if a node rejects the file.
-    init(_ file: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
-        self.file = file
+    init(_ given: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
+        var file: ParsedFile = given
         self.path = path
         self.access = access
         self.waitSeconds = waitSeconds
@@ -36,6 +38,11 @@ struct MapChange {
                 try Self.cluster(of: node, ClusterStatus.gather(file.cluster, access), access)
             }
         let status = Self.status(file.cluster, running, access)
+        // An earlier release would refuse the further lines.
+        if status.nodes.allSatisfy({ $0.status.map { $0.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue } ?? true }) {
+            file = try FileMemory.add(of: running, to: given, name: path)
+        }
+        self.file = file
         var effects: [String: FileEffect] = [:]
         for node in status.nodes where node.status != nil {
             effects[node.name] = try Self.effect(of: file, path, on: node.name, status, access)
@@ -57,7 +64,7 @@ struct MapChange {
         guard let change = next.change else { return [] }
         var lines = ["map: epoch \(former.epoch) " + (next == former ? "goes on with \(change)" : "→ \(next.epoch)")]
         if next != former, let other = former.change { lines.append("map: this takes the place of an unfinished change: \(other)") }
-        for key in next.rows.keys(changedSince: former.rows) {
+        for key in next.rows.keys(changedSince: former.rows) where key != "settings/placed" {
             lines += [former.rows.values[key].map { "- \(key): \($0)" }, next.rows.values[key].map { "+ \(key): \($0)" }].compactMap(\.self)
         }
         let (live, restarted) = (names(.live).joined(separator: ", "), names(.restart).joined(separator: ", "))
@@ -137,7 +144,7 @@ struct MapChange {
         }
     }
 
-    private static func cluster(of node: String, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterDescription {
+    static func cluster(of node: String, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterDescription {
         let text: String?
         do throws(QueryError) { text = try status.ask(node, ["CONFIG"], access).text } catch {
             throw .unavailable("\(node): \(error); run this again")

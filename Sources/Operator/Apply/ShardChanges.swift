@@ -121,7 +121,7 @@ package struct ShardChanges {
 
     /// A new shard waits for all of its first members. Some may have been named only after they had learnt of the shard.
     private func addFirstReplicas(_ status: ClusterStatus, _ ask: Ask) {
-        for shard in cluster.shards where shard.source != nil && status.leader(of: shard.name) == nil {
+        for shard in cluster.shards where (shard.source != nil || shard.isAdded) && status.leader(of: shard.name) == nil {
             for node in cluster.nodes(of: shard).compactMap({ cluster.node($0) })
             where status.replica(of: shard.name, on: node.name)?.hasReplica == false {
                 _ = ask(node.name, ["REPLICA", shard.witnesses.contains(node.id) ? "WITNESS" : "ADD", shard.name], Self.timeoutSeconds)

@@ -13,6 +13,12 @@ package struct LoggedCommit: Hashable, Sendable {
     }
 }
 
+/// A step of a split or a merge, and the step in the other shard that had to come first.
+package struct MoveStep: Hashable, Sendable {
+    let own: PreparedSlot
+    let needs: PreparedSlot
+}
+
 /// The last slot of each shard that a backup includes: the latest slots at which no shard has a commit whose prepare another lacks
 /// (docs/protocol.md, "Backups").
 package struct BackupCut: Hashable, Sendable {
@@ -24,7 +30,7 @@ package struct BackupCut: Hashable, Sendable {
     package private(set) var isWhole: Bool = true
 
     /// Each range goes from a shard's snapshot to the end of its log.
-    package init(within ranges: [String: ClosedRange<UInt64>], _ forEachCommit: Commits) rethrows {
+    package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveStep] = [], _ forEachCommit: Commits) rethrows {
         slots = ranges.mapValues(\.upperBound)
         var former: [String: UInt64] = [:]
         // A step back may leave out the prepare of a commit that this pass has accepted already.
@@ -33,6 +39,13 @@ package struct BackupCut: Hashable, Sendable {
             try forEachCommit { commit in
                 guard let range = ranges[commit.shard], commit.slot <= slots[commit.shard] ?? 0, !includes(commit.prepares) else { return }
                 if commit.slot > range.lowerBound { slots[commit.shard] = commit.slot - 1 } else { isWhole = false }
+            }
+            for step in moves where step.own.slot <= slots[step.own.shard] ?? 0 && !includes([step.needs]) {
+                if step.own.slot > ranges[step.own.shard]?.lowerBound ?? 0 {
+                    slots[step.own.shard] = step.own.slot - 1
+                } else {
+                    isWhole = false
+                }
             }
         }
     }

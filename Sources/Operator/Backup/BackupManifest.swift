@@ -1,6 +1,9 @@
 import ClusterFile
 import Foundation
+import Node
 import Paxos
+import Sharding
+import Storage
 
 /// `backup.json`, the description of a backup. Beside it, the backup has one plain SQLite file for each shard. Fields are only ever added.
 package struct BackupManifest: Codable, Hashable, Sendable {
@@ -27,11 +30,15 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     /// The version of the software that took the backup.
     package var version: String
     package var shards: [Shard]
+    /// The shards that had no majority, and whose last writes may be missing. Nil if there are none.
+    package var incomplete: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case cluster, version, shards
+        case cluster, version, shards, incomplete
         case takenAt = "taken_at"
     }
+
+    var warning: String? { incomplete.map { "the backup may lack the last acknowledged writes: \(NameList.text($0)) had no leader" } }
 
     /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
     static func measure(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
@@ -46,15 +53,29 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         return (byteCount, checksum.checksum)
     }
 
+    /// Measures the file `NAME.sqlite` of `directory`.
+    static func shard(_ name: String, keys: String, slot: Slot, cut: Slot?, in directory: String) throws(ExitFailure) -> Shard {
+        let (byteCount, hash): (UInt64, UInt64) = try measure("\(directory)/\(name).sqlite")
+        return Shard(
+            name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
+            hash: hexadecimal(hash))
+    }
+
+    /// It comes last: without it, a directory is no backup.
+    func write(in directory: String) throws(ExitFailure) { try OutputFile.write(JSONText.of(self) + "\n", to: "\(directory)/\(Self.name)") }
+
     static func read(_ directory: String) throws(ExitFailure) -> BackupManifest {
         let path = "\(directory)/\(name)"
         guard let data = FileManager.default.contents(atPath: path) else {
             throw .configuration("\(path) can't be read: is \(directory) a backup, and whole?")
         }
-        do {
-            return try JSONDecoder().decode(BackupManifest.self, from: data)
-        } catch {
+        let manifest: BackupManifest
+        do { manifest = try JSONDecoder().decode(BackupManifest.self, from: data) } catch {
             throw .configuration("\(path) is no backup's description that this decree knows: \(error)")
         }
+        if let shard = manifest.shards.first(where: { ($0.file + $0.name).contains("/") }) {
+            throw .configuration("\(directory): '\(shard.file)' is no file's name in it")
+        }
+        return manifest
     }
 }

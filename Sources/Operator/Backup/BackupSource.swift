@@ -5,6 +5,8 @@ package import RESP
 package protocol BackupSource {
     /// Of a clock that never goes back.
     var milliseconds: Int64 { get }
+    /// Since 1970.
+    var wallMilliseconds: UInt64 { get }
 
     func status() throws -> ClusterStatus
     /// Sends `DECREE` with `words`. While the answer takes long, it calls `meanwhile` about once a second, which may ask too.

@@ -3,7 +3,7 @@ import Foundation
 import Glibc
 import Node
 import Paxos
-import RESP
+
 import Sharding
 import Storage
 
@@ -22,7 +22,7 @@ package struct ClusterBackup {
 
     package func run() throws {
         let status: ClusterStatus = try source.status()
-        let shardCount: Int = status.newestShards.count
+        let (shardCount, began): (Int, UInt64) = (status.newestShards.count, source.wallMilliseconds)
         guard !FileManager.default.fileExists(atPath: out) else {
             throw ExitFailure.configuration("\(out) is there already: a backup is never written over anything; name another place")
         }
@@ -31,7 +31,7 @@ package struct ClusterBackup {
                 throw ExitFailure.configuration("the cluster has \(shardCount) shards: name a directory, which gets a file for each")
             }
             _ = try copy(status, in: out.lastIndex(of: "/").map { String(out[...$0]) } ?? ".") { [out] _ in out }
-            return
+            return finish(status, began: began)
         }
         guard mkdir(out, 0o755) == 0 else { throw OutputFile.failure("make", out) }
         do { try fillDirectory(status) } catch {
@@ -39,23 +39,38 @@ package struct ClusterBackup {
             rmdir(out)
             throw error
         }
+        finish(status, began: began)
+    }
+
+    /// A backup of several shards that needs leaders has asked them. Any other takes what the nodes that answer have.
+    private func incomplete(_ status: ClusterStatus) -> [String] {
+        needsLeaders && status.shardNames.count > 1 ? [] : status.shardNames.filter { status.leader(of: $0) == nil }
+    }
+
+    private func finish(_ status: ClusterStatus, began: UInt64) {
+        let incomplete: [String] = incomplete(status)
+        guard incomplete.isEmpty else {
+            return printNow("\(out) is written, and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader")
+        }
+        source.noteBackup(until: began, in: status)
+        printNow("\(out) is \(needsLeaders ? "whole" : "written"): \(status.shardNames.count) shards")
     }
 
     private func fillDirectory(_ status: ClusterStatus) throws {
         let takenAt: String = Date().formatted(.iso8601)
-        let clusterFile: ParsedFile? = try clusterFile(status)
-        let shards: [BackupManifest.Shard] = try copy(status, in: out) { [out] in "\(out)/\($0).sqlite" }.map { copy in
-            let file: String = "\(copy.shard.name).sqlite"
-            let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure("\(out)/\(file)")
-            return BackupManifest.Shard(
-                name: copy.shard.name, keys: copy.shard.keys, file: file, slot: copy.slot.rawValue, cut: copy.cut.rawValue,
-                bytes: byteCount,
-                hash: hexadecimal(hash))
+        let clusterFile: Result<ParsedFile, QueryError> = try SavedClusterFile.fetch(status, source)
+        let shards: [BackupManifest.Shard] = try copy(status, in: out) { [out] in "\(out)/\($0).sqlite" }.map {
+            try BackupManifest.shard($0.shard.name, keys: $0.shard.keys, slot: $0.slot, cut: $0.cut, in: out)
         }
-        if let clusterFile { try write(SavedClusterFile.text(of: clusterFile), to: SavedClusterFile.name) }
-        let manifest: BackupManifest = BackupManifest(cluster: status.cluster, takenAt: takenAt, version: Version.text, shards: shards)
-        try write(JSONText.of(manifest) + "\n", to: BackupManifest.name)
-        printNow("\(out) is \(needsLeaders ? "whole" : "written"): \(shards.count) shards")
+        switch clusterFile {
+        case .success(let file): try OutputFile.write(SavedClusterFile.text(of: file), to: "\(out)/\(SavedClusterFile.name)")
+        case .failure(let reason): printNow("the backup gets no cluster file (\(reason)): keep yours for decree restore --config")
+        }
+        let incomplete: [String] = incomplete(status)
+        try BackupManifest(
+            cluster: status.cluster, takenAt: takenAt, version: Version.text, shards: shards,
+            incomplete: incomplete.isEmpty ? nil : incomplete
+        ).write(in: out)
     }
 
     /// The files get their names once all of them are finished.
@@ -70,28 +85,5 @@ package struct ClusterBackup {
             try medium.fileSystem.syncDirectory(directory)
         } catch { throw ExitFailure(error) }
         return copies
-    }
-
-    /// The file of a node that has the backup's shards, and of those the newest map. Without one the backup is still of use.
-    private func clusterFile(_ status: ClusterStatus) throws -> ParsedFile? {
-        let shards: [[String]] = status.newestShards.map { [$0.name, $0.keys] }
-        let nodes: [ClusterStatus.Answer] = status.nodes.filter { $0.status != nil }
-        var reason: String = "no node's file has these shards"
-        for node in nodes.sorted(by: { $0.status?.map?.epoch ?? 0 > $1.status?.map?.epoch ?? 0 }) {
-            switch try source.ask(node.client, ["CONFIG"], seconds: 5, meanwhile: {}) {
-            case .success(let reply):
-                let file: ParsedFile? = try? ParsedFile(text: reply.text ?? "")
-                if file?.cluster.shards.map({ [$0.name, $0.keys.text] }) == shards { return file }
-            case .failure(let error): reason = "\(error)"
-            }
-        }
-        printNow("the backup gets no cluster file (\(reason)): keep yours for decree restore --config")
-        return nil
-    }
-
-    private func write(_ text: String, to name: String) throws(ExitFailure) {
-        let file: OutputFile = try OutputFile("\(out)/\(name)")
-        try file.write(Array(text.utf8))
-        try file.finish()
     }
 }

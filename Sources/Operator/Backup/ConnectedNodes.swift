@@ -1,5 +1,6 @@
 import Foundation
 import Node
+import Paxos
 import RESP
 import Sharding
 
@@ -12,11 +13,33 @@ final class ConnectedNodes: BackupSource {
     /// Connections on which no answer is due.
     private var idle: [String: [NodeClient]] = [:]
 
+    /// The nodes of the last status, for when the endpoint fails.
+    private var others: [String] = []
+
     init(_ access: NodeAccess) { self.access = access }
 
     var milliseconds: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
 
-    func status() throws -> ClusterStatus { try ClusterStatus.gather(from: access) }
+    var wallMilliseconds: UInt64 { UInt64(Date().timeIntervalSince1970 * 1000) }
+
+    func status() throws -> ClusterStatus {
+        let status: ClusterStatus
+        do { status = try ClusterStatus.gather(from: access) } catch {
+            let found: ClusterStatus? = others.lazy.compactMap { [access] in try? ClusterStatus.gather(from: access.at($0)) }.first { _ in
+                true
+            }
+            guard let found else { throw error }
+            status = found
+        }
+        others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
+        return status
+    }
+
+    /// Tells the cluster until when a backup has all writes. That is only for its status, so a failure does not count.
+    func noteBackup(until time: UInt64, in status: ClusterStatus) {
+        guard let node = status.nodes.first(where: { $0.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue }) else { return }
+        _ = try? ask(node.client, ["SNAPSHOT", "SAVED", String(max(wallMilliseconds, time) - time)], seconds: 2, meanwhile: {})
+    }
 
     func pause() { usleep(100_000) }
 

@@ -21,6 +21,15 @@ final class LogDownload {
         (self.shard, self.log, self.nodes, self.source) = (shard, log, nodes, source)
     }
 
+    /// The first node stays the first, if it is among them.
+    func use(_ hosts: [String]) {
+        nodes = hosts.filter { $0 == nodes.first } + hosts.filter { $0 != nodes.first }
+        reasons = [:]
+    }
+
+    /// Whether a node has said that its log is compacted beyond what this one needs next.
+    var isCompacted: Bool { reasons.values.contains { $0.contains("does not have slot \(log.last.next) ") } }
+
     /// Fetches what one node has now. If no node answers, a later call catches up.
     func keepUp() throws {
         for _ in nodes.indices {

@@ -9,11 +9,14 @@ package struct RollForward {
         let name: String
         let table: BackupTable
         let log: BackupLog
-        /// The cut lies here or before. It is a slot from the start of `log` to its last one.
+        /// The slot of the table. The log may begin earlier.
+        let start: Slot
+        /// The cut lies here or before. It is a slot from `start` to the last one of `log`.
         let end: Slot
 
-        package init(name: String, table: BackupTable, log: BackupLog, end: Slot) {
-            (self.name, self.table, self.log, self.end) = (name, table, log, min(max(end, log.start), log.last))
+        package init(name: String, table: BackupTable, log: BackupLog, start: Slot? = nil, end: Slot) {
+            (self.name, self.table, self.log, self.start) = (name, table, log, start ?? log.start)
+            self.end = min(max(end, self.start), log.last)
         }
     }
 
@@ -23,16 +26,16 @@ package struct RollForward {
     private let remembered: [LoggedCommit]
 
     /// Finds the cut, and changes no file.
-    package init(_ shards: [Shard]) throws {
+    package init(_ shards: [Shard], moves: [MoveStep] = []) throws {
         self.shards = shards
         let remembered: [LoggedCommit] = try shards.flatMap { shard in
             try shard.table.parts().filter { $0.state == .committed }.map {
-                LoggedCommit($0.id, in: shard.name, at: shard.log.start.rawValue, prepares: $0.participants)
+                LoggedCommit($0.id, in: shard.name, at: shard.start.rawValue, prepares: $0.participants)
             }
         }
         self.remembered = remembered
-        let ranges: [(String, ClosedRange<UInt64>)] = shards.map { ($0.name, $0.log.start.rawValue...$0.end.rawValue) }
-        cut = try BackupCut(within: Dictionary(ranges) { $1 }) { try Self.forEachCommit(of: shards, remembered, $0) }
+        let ranges: [(String, ClosedRange<UInt64>)] = shards.map { ($0.name, $0.start.rawValue...$0.end.rawValue) }
+        cut = try BackupCut(within: Dictionary(ranges) { $1 }, moves: moves) { try Self.forEachCommit(of: shards, remembered, $0) }
     }
 
     /// Returns the entries that each table has got behind its cut.

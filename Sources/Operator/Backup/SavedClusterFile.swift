@@ -1,5 +1,6 @@
 package import ClusterFile
 import Node
+import RESP
 import Sharding
 
 /// `cluster.yaml` in a backup: the cluster file without its comments and its users. Anybody who reads the backup would get their passwords.
@@ -7,6 +8,23 @@ package enum SavedClusterFile {
     static let name: String = "cluster.yaml"
     /// It takes the place of users that stood in the cluster file. So a restored node does not start without users.
     private static let usersFile: String = "users.acl"
+
+    /// The file of a node that has the shards of `status`, and of those the newest map. The error says why there is none.
+    static func fetch(_ status: ClusterStatus, _ source: any BackupSource) throws -> Result<ParsedFile, QueryError> {
+        let shards: [[String]] = status.newestShards.map { [$0.name, $0.keys] }
+        let nodes: [ClusterStatus.Answer] = status.nodes.filter { $0.status != nil }
+        var reason: QueryError = QueryError("no node's file has these shards")
+        for node in nodes.sorted(by: { $0.status?.map?.epoch ?? 0 > $1.status?.map?.epoch ?? 0 }) {
+            switch try source.ask(node.client, ["CONFIG"], seconds: 5, meanwhile: {}) {
+            case .success(let reply):
+                if let file = try? ParsedFile(text: reply.text ?? ""), file.cluster.shards.map({ [$0.name, $0.keys.text] }) == shards {
+                    return .success(file)
+                }
+            case .failure(let error): reason = error
+            }
+        }
+        return .failure(reason)
+    }
 
     package static func text(of file: ParsedFile) -> String {
         var text: String = file.rows.text

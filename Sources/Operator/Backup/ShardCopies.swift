@@ -69,22 +69,10 @@ package final class ShardCopies {
     // MARK: Snapshots
 
     private func copySnapshot(of shard: StatusDocument.Shard) throws -> Copy {
-        let hosts: [String] = status.replicas(of: shard.name).filter(\.replica.hasKeys).map(\.node.client)
-        var reasons: [String] = []
-        for node in hosts.filter({ $0 == endpoint }) + hosts.filter({ $0 != endpoint }) {
-            do {
-                let snapshot: SnapshotDownload = try SnapshotDownload(
-                    shard.name, at: node, atLeast: status.chosenMax(shard.name), source, meanwhile: keepUp)
-                source.report("\(shard.name): slot \(snapshot.slot), \(snapshot.byteCount) bytes, from \(node)")
-                if needsLog(shard.name) { follow(shard.name, after: snapshot.slot, at: node) }
-                try snapshot.copy(to: path(shard.name), medium.fileSystem, meanwhile: keepUp)
-                return Copy(shard: shard, cut: snapshot.slot)
-            } catch let error as ExitFailure where error.isUnavailable {
-                logs[shard.name] = nil
-                reasons.append("\(node): \(error)")
-            }
-        }
-        throw ExitFailure.unavailable("no node gives a snapshot of \(shard.name): \(reasons.joined(separator: "; "))")
+        let snapshot: SnapshotDownload = try SnapshotDownload.copy(
+            shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, medium.fileSystem,
+            began: { if needsLog(shard.name) { follow(shard.name, after: $0.slot, at: $0.node) } }, meanwhile: keepUp)
+        return Copy(shard: shard, cut: snapshot.slot)
     }
 
     // MARK: Logs
@@ -163,7 +151,7 @@ package final class ShardCopies {
 }
 
 extension ClusterStatus {
-    fileprivate func replicas(of shard: String) -> [(node: Answer, replica: StatusDocument.Shard)] {
+    func replicas(of shard: String) -> [(node: Answer, replica: StatusDocument.Shard)] {
         nodes.compactMap { node in replica(of: shard, on: node.name).flatMap { $0.hasReplica ? (node, $0) : nil } }
     }
 

@@ -1,4 +1,5 @@
 import ClusterFile
+import Node
 import Paxos
 import RESP
 import Storage
@@ -13,13 +14,14 @@ struct SnapshotDownload {
 
     let slot: Slot
     let byteCount: UInt64
-    private let hash: UInt64
+    let hash: UInt64
     private let shard: String
-    private let node: String
+    let node: String
     private let source: any BackupSource
 
     /// The node's table must hold the slots up to `chosen`.
-    init(_ shard: String, at node: String, atLeast chosen: UInt64, _ source: any BackupSource, meanwhile: () throws -> Void) throws {
+    private init(_ shard: String, at node: String, atLeast chosen: UInt64, _ source: any BackupSource, meanwhile: () throws -> Void) throws
+    {
         let reply: Reply = try Self.reply(try source.ask(node, ["SNAPSHOT", shard], seconds: Self.makingSeconds, meanwhile: meanwhile))
         guard case .array(let items) = reply, items.count == 3, case .integer(let slot) = items[0], case .integer(let byteCount) = items[1],
             case .bulk(let digits) = items[2], let hash = UInt64(String(decoding: digits, as: UTF8.self), radix: 16), slot >= 0,
@@ -33,8 +35,30 @@ struct SnapshotDownload {
         (self.shard, self.node, self.source) = (shard, node, source)
     }
 
+    /// Copies a snapshot from the first node that gives one, beginning with `endpoint`. It calls `began` before each copy.
+    static func copy(
+        _ shard: String, of status: ClusterStatus, askingFirst endpoint: String, to path: String, _ source: any BackupSource,
+        _ fileSystem: any StorageFileSystem, began: (SnapshotDownload) -> Void, meanwhile: () throws -> Void
+    ) throws -> SnapshotDownload {
+        let hosts: [String] = status.replicas(of: shard).filter(\.replica.hasKeys).map(\.node.client)
+        var reasons: [String] = []
+        for node in hosts.filter({ $0 == endpoint }) + hosts.filter({ $0 != endpoint }) {
+            do {
+                let snapshot: SnapshotDownload = try SnapshotDownload(
+                    shard, at: node, atLeast: status.chosenMax(shard), source, meanwhile: meanwhile)
+                source.report("\(shard): slot \(snapshot.slot), \(snapshot.byteCount) bytes, from \(node)")
+                began(snapshot)
+                try snapshot.copy(to: path, fileSystem, meanwhile: meanwhile)
+                return snapshot
+            } catch let error as ExitFailure where error.isUnavailable {
+                reasons.append("\(node): \(error)")
+            }
+        }
+        throw ExitFailure.unavailable("no node gives a snapshot of \(shard): \(reasons.joined(separator: "; "))")
+    }
+
     /// It calls `meanwhile` after each piece too.
-    func copy(to path: String, _ fileSystem: any StorageFileSystem, meanwhile: () throws -> Void) throws {
+    private func copy(to path: String, _ fileSystem: any StorageFileSystem, meanwhile: () throws -> Void) throws {
         var (checksum, offset): (ChecksumStream, UInt64) = (ChecksumStream(), 0)
         try fileSystem.delete(path)
         while offset < byteCount {

@@ -29,6 +29,12 @@ extension ClusterStatus {
         return ClusterStatus(cluster: first.cluster, nodes: answers)
     }
 
+    package static func gather(configurationPath: String, _ access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
+        let status: ClusterStatus = gather(try ClusterFile.cluster(at: configurationPath), access)
+        guard status.nodes.allSatisfy({ $0.status == nil }) else { return status }
+        throw .unavailable("no node of \(configurationPath) answers: \(status.nodes.first?.error ?? "")")
+    }
+
     /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
     static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus {
         gather(cluster, at: addresses) { _, address in Result { () throws(QueryError) in try status(of: address, access) } }

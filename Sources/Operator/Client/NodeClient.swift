@@ -1,3 +1,4 @@
+import Encryption
 import Foundation
 import NIOCore
 import NIOPosix
@@ -40,6 +41,10 @@ package struct NodeAccess: Hashable, Sendable {
         self.password = password
         self.authorityPath = authorityPath
         self.certificate = certificate
+    }
+
+    func at(_ other: String) -> NodeAccess {
+        NodeAccess(endpoint: other, user: user, password: password, authorityPath: authorityPath, certificate: certificate)
     }
 }
 
@@ -128,9 +133,14 @@ final class NodeClient: Sendable {
         }
     }
 
+    struct TLS: Sendable {
+        let context: NIOSSLContext
+        let authority: Authority
+    }
+
     /// `handler` gets what the node sends, decrypted if there is a `context`.
     static func bootstrap(
-        to address: Address, _ context: NIOSSLContext?, on group: any EventLoopGroup, handler: any ChannelHandler & Sendable
+        to address: Address, _ context: TLS?, on group: any EventLoopGroup, handler: any ChannelHandler & Sendable
     ) -> ClientBootstrap {
         ClientBootstrap(group: group)
             .connectTimeout(connectTimeout)
@@ -138,7 +148,7 @@ final class NodeClient: Sendable {
                 channel.eventLoop.makeCompletedFuture {
                     if let context {
                         let name = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil ? address.host : nil
-                        try channel.pipeline.syncOperations.addHandler(try NIOSSLClientHandler(context: context, serverHostname: name))
+                        try channel.pipeline.syncOperations.addHandler(try context.authority.handler(context.context, serverName: name))
                     }
                     try channel.pipeline.syncOperations.addHandler(handler)
                 }
@@ -146,14 +156,15 @@ final class NodeClient: Sendable {
     }
 
     /// Nil for a cluster that does not encrypt.
-    static func context(of access: NodeAccess) throws(QueryError) -> NIOSSLContext? {
+    static func context(of access: NodeAccess) throws(QueryError) -> TLS? {
         guard let path = access.authorityPath else { return nil }
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.minimumTLSVersion = .tlsv12
         access.certificate?.add(to: &configuration)
         do {
-            configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(path))
-            return try NIOSSLContext(configuration: configuration)
+            let authority: Authority = Authority(try NIOSSLCertificate.fromPEMFile(path))
+            authority.add(to: &configuration)
+            return TLS(context: try NIOSSLContext(configuration: configuration), authority: authority)
         } catch {
             throw QueryError("\(path) has no certificate in PEM form that could be read")
         }

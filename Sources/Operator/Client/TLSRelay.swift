@@ -2,7 +2,7 @@ package import ClusterFile
 import Foundation
 import NIOCore
 import NIOPosix
-import NIOSSL
+
 import Sharding
 
 /// Lets `decree bench`, which speaks no TLS, reach a node that encrypts. Each connection to a Unix socket gets an encrypted one to the node.
@@ -43,7 +43,7 @@ package final class TLSRelay {
     private static func socketPath(in directory: String) -> String { directory + "/relay" }
 
     /// Tests the connection first, since the relay could only close a client's connection without giving a reason.
-    private static func testedContext(_ address: Address, _ access: NodeAccess) throws(ExitFailure) -> NIOSSLContext? {
+    private static func testedContext(_ address: Address, _ access: NodeAccess) throws(ExitFailure) -> NodeClient.TLS? {
         do throws(QueryError) {
             let client = try NodeClient(address, access)
             _ = try client.ask(["PING"], timeoutSeconds: 5)

@@ -64,9 +64,9 @@ package final class KeySender {
     private var libraries: [FunctionLibrary]?
     private var throttle: WriteThrottle
     private var outbox: Outbox = Outbox()
-    /// When long commands first kept this attempt from handing the keys over.
-    private var lockedSince: Instant?
-    private let lockedTimeMax: TimeSpan
+    /// Nil unless long commands have kept this attempt from handing the keys over.
+    private var lockWait: LockWait?
+    private let holdMax: TimeSpan
     /// This attempt has handed the keys over: what is copied now is their last state.
     private var isHandedOver = false
     private var time: UInt64 = 0
@@ -81,7 +81,7 @@ package final class KeySender {
         firstElementCount = min(limits.movedElementsMax, Self.firstElementsMax)
         elementBatch = BatchSize(count: firstElementCount, max: limits.movedElementsMax)
         throttle = WriteThrottle(holdMax: holdMax)
-        lockedTimeMax = holdMax * 10
+        self.holdMax = holdMax
         self.receiver = receiver
         keys = KeyBounds(receiver.keys)
         self.access = access
@@ -97,8 +97,8 @@ package final class KeySender {
     /// Whether the leader has to refuse new locks on the moving keys, so that the hand-over finds them free. It does so only half of the time,
     /// since long commands may be in the way too.
     var barsLocks: Bool {
-        guard let lockedSince, !isHandedOver else { return false }
-        return ((timing.now - lockedSince).nanoseconds / Self.barTime.nanoseconds).isMultiple(of: 2)
+        guard let lockWait, !isHandedOver else { return false }
+        return ((timing.now - lockWait.since).nanoseconds / Self.barTime.nanoseconds).isMultiple(of: 2)
     }
 
     package var deadline: Instant { min(waiting?.until ?? .distantFuture, throttle.holdsUntil ?? .distantFuture) }
@@ -163,7 +163,7 @@ package final class KeySender {
         (isFirstPass, hasReadChangedKeys, isHandedOver) = (true, false, false)
         (scannedUpTo, changedDuringScan) = (0, 0)
         stepSize.reset()
-        (libraries, lockedSince) = (nil, nil)
+        (libraries, lockWait) = (nil, nil)
         tries = 0
         releaseWrites()
     }
@@ -337,7 +337,7 @@ package final class KeySender {
             guard outcome != .failed(.locked) else { return awaitLongCommands() }
             releaseWrites()
             // No write that is held back would bring an overdue decision sooner.
-            lockedSince = nil
+            lockWait = nil
             guard outcome != .failed(.undecided) else { return wait(Self.barTime) { $0.nextStep() } }
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             (time, slotsUsed) = (UInt64(clamping: numbers[0] ?? 0), UInt64(clamping: numbers[1] ?? 0))
@@ -346,10 +346,12 @@ package final class KeySender {
         }
     }
 
+    package func longCommandHasEnded() { lockWait?.hasSeenAnEnd = true }
+
     /// The copy goes on following their steps. If they keep following each other, new writes have to wait.
     private func awaitLongCommands() {
-        let since: Instant = lockedSince ?? timing.now
-        (lockedSince, throttle.isDraining) = (since, timing.now - since >= lockedTimeMax)
+        let current: LockWait = lockWait ?? LockWait(since: timing.now)
+        (lockWait, throttle.isDraining) = (current, current.needsHolds(at: timing.now, holdMax: holdMax))
         wait { $0.nextStep() }
     }
 

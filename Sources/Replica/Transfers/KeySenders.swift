@@ -61,6 +61,8 @@ final class KeySenders {
 
     func changed(_ changes: KeyChanges?) { for sender in senders { sender.changed(changes) } }
 
+    func longCommandHasEnded() { for sender in senders { sender.longCommandHasEnded() } }
+
     func tick() {
         if timing.now >= asksAt { ask() }
         // The holds of several senders must not add up.

@@ -1,6 +1,5 @@
-import Node
-import Operator
 import Paxos
+import Replica
 import Rows
 import ShardState
 import Sharding
@@ -8,6 +7,15 @@ import Storage
 
 /// Judges a backup by the whole history of the logs, which `decree backup` does not have. It shares no rule with `BackupCut`.
 struct BackupCheck {
+    struct Copy {
+        let name: String
+        /// The file has the shard's log up to here, and then these entries.
+        let cut: Slot
+        let added: [SlottedEntry]
+
+        var slot: Slot { added.last?.slot ?? cut }
+    }
+
     /// What the entries of one file have done since slot 1.
     private struct History {
         var table: ReferenceTable = ReferenceTable()
@@ -16,21 +24,21 @@ struct BackupCheck {
     }
 
     private let simulation: Simulation
-    private let copies: [ShardCopies.Copy]
+    private let copies: [Copy]
     /// By the ordinal of a group: what was applied somewhere when the backup began.
     private let chosenBefore: [Slot]
 
-    init(_ simulation: Simulation, _ copies: [ShardCopies.Copy], chosenBefore: [Slot]) {
+    init(_ simulation: Simulation, _ copies: [Copy], chosenBefore: [Slot]) {
         (self.simulation, self.copies, self.chosenBefore) = (simulation, copies, chosenBefore)
     }
 
     /// A backup may get an entry before any table has applied it.
-    var hasLogs: Bool { copies.allSatisfy { simulation.chosen[ordinal($0.shard.name)].lastSlot >= $0.cut } }
+    var hasLogs: Bool { copies.allSatisfy { simulation.chosen[ordinal($0.name)].lastSlot >= $0.cut } }
 
     func problem(_ medium: StorageMedium, path: (_ shard: String) -> String) throws -> String? {
         var histories: [String: History] = [:]
         for copy in copies {
-            let (name, history): (String, History) = (copy.shard.name, try history(of: copy.shard.name, through: copy.cut, copy.added))
+            let (name, history): (String, History) = (copy.name, try history(of: copy.name, through: copy.cut, copy.added))
             let contents: TableContents = try TableContents(path: path(name), vfs: medium.vfs ?? "")
             guard contents.appliedUpTo == copy.slot else { return "backups: \(name) is at slot \(contents.appliedUpTo), not \(copy.slot)" }
             if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
@@ -49,7 +57,27 @@ struct BackupCheck {
             histories[name] = try history(of: name, through: simulation.chosen[ordinal(name)].lastSlot, [])
         }
         if copies.contains(where: { !$0.added.isEmpty }) { simulation.count("backup with decisions") }
-        return copies.lazy.compactMap { problem(in: $0.shard.name, histories) }.first
+        return copies.lazy.compactMap { problem(in: $0.name, histories) }.first
+    }
+
+    /// Each key of the cluster has to come from exactly one file, and that one must not lack a write which an earlier holder of the key has.
+    func problem(ofKeys ranges: [String: [KeyBounds]], of cluster: ClusterDescription) throws -> String? {
+        var transfers: [String: KeyTransfers] = [:]
+        for copy in copies { transfers[copy.name] = try history(of: copy.name, through: copy.cut, []).table.machine.transfers }
+        for stretch in cluster.history.stretches {
+            let key: [UInt8] = stretch.keys.lower
+            let way: [(name: String, transfers: KeyTransfers)] = stretch.holders.compactMap { cluster.history[$0]?.name }.compactMap {
+                name in
+                transfers[name].flatMap { $0.incoming == nil ? nil : (name, $0) }
+            }
+            // Below the level of ranges, no keys move.
+            guard way.first?.transfers.hasReceived(KeyBounds(stretch.keys)) == true else { continue }
+            let holders: [String] = way.map(\.name).filter { ranges[$0]?.contains { $0.contains(key) } ?? false }
+            let last: String? = way.last { $0.transfers.hasReceived(KeyBounds(stretch.keys)) }?.name
+            guard holders != [last] else { continue }
+            return "backups: the keys '\(stretch.keys.text)' come from \(holders), and have got as far as \(last ?? "")"
+        }
+        return nil
     }
 
     private func problem(in shard: String, _ histories: [String: History]) -> String? {

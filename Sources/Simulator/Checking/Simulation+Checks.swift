@@ -7,8 +7,9 @@ import Sharding
 
 /// The checks at the end of every run. What has to hold all the time is checked where it happens.
 extension Simulation {
-    func check() {
+    func check(beforeEach prepare: (_ ordinal: Int) -> Void) {
         for ordinal in cluster.shards.indices {
+            prepare(ordinal)
             let shard = cluster.shards[ordinal].name
             let calls = CallChecks(calls(ofShard: ordinal), clocksAreRightUntil: clocksAreRightUntil)
             var problems = calls.answers { node($0).life?.number == $1 }

@@ -26,6 +26,7 @@ final class ChangeRecord {
             ["MEMBERS", "SPLIT", "MERGE"].contains(words[0]), simulation.leader(ofShard: simulation.ordinal(of: shard.id)) != nil
         else { return }
         beganAt[shard.name] = beganAt[shard.name] ?? simulation.now
+        if words[0] == "MERGE" { whole.mergeBeganAt = whole.mergeBeganAt ?? simulation.now }
         if words[0] != "MEMBERS" { whole.movingFamilies.formUnion(whole.plan.families(in: shard.keys)) }
     }
 
@@ -43,6 +44,7 @@ final class ChangeRecord {
     func finish() {
         if let merge {
             add([.merge], merge)
+            whole.mergeBeganAt = nil
             whole.movingFamilies.subtract(whole.plan.families(in: merge.keys))
             simulation.count("shards merged")
         }

@@ -103,7 +103,7 @@ final class Operator {
         guard refusal == nil else { return try apply(splits: [ordinal]) }
         try writeNextMap()
         try apply()
-        whole.movingFamilies = []
+        (whole.movingFamilies, whole.mergeBeganAt) = ([], nil)
         simulation.count("split called off")
     }
 

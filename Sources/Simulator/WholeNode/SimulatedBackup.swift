@@ -15,6 +15,8 @@ struct SimulatedBackup: BackupSource {
     }
 
     let program: Program
+    /// A follower asks too often to pause between its requests.
+    var isHurried: Bool = false
 
     /// A replica that is removed meanwhile never answers. The real limit would outlast a run.
     private static let answerSecondsMax: Int = 5
@@ -34,7 +36,8 @@ struct SimulatedBackup: BackupSource {
             let medium: StorageMedium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage)
             let endpoint: String = program.random.pick(map.nodes).client.description
             let copies: [ShardCopies.Copy] = try ShardCopies(self, try status(), endpoint: endpoint, medium: medium, path: Self.path).take()
-            let check: BackupCheck = BackupCheck(simulation, copies, chosenBefore: chosenBefore)
+            let check: BackupCheck = BackupCheck(
+                simulation, copies.map { BackupCheck.Copy(name: $0.shard.name, cut: $0.cut, added: $0.added) }, chosenBefore: chosenBefore)
             try program.sleep { check.hasLogs || program.run.isRestored != wasRestored }
             guard program.run.isRestored == wasRestored, !copies.isEmpty else { return nil }
             if let problem = try check.problem(medium, path: Self.path) { try program.fail(problem) }
@@ -56,6 +59,7 @@ struct SimulatedBackup: BackupSource {
     // MARK: BackupSource
 
     var milliseconds: Int64 { program.now.nanoseconds / 1_000_000 }
+    var wallMilliseconds: UInt64 { UInt64(milliseconds) + 1 }
 
     func status() throws -> ClusterStatus {
         try ClusterStatus.gather(map) { node, _ in
@@ -66,7 +70,7 @@ struct SimulatedBackup: BackupSource {
 
     func ask(_ client: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
         // Transactions begin and end between two requests, so that the shards' snapshots and ends are of different moments.
-        if words[1] != "READ" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }
+        if words[1] != "READ", !isHurried || words[1] != "END" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }
         guard let node = map.nodes.first(where: { $0.client.description == client }), let life = simulation.node(node.id).life else {
             return .failure(QueryError("no connection"))
         }

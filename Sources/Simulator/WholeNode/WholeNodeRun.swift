@@ -16,6 +16,8 @@ final class WholeNodeRun {
     var isRestored = false
     /// The families of keys that a split is copying.
     var movingFamilies: Set<Int> = []
+    /// Nil unless a merge is under way.
+    var mergeBeganAt: Instant?
     /// How much longer splits may take, because a client writes faster than they copy.
     var furtherSplitTime: TimeSpan = .zero
     /// While this holds, clients begin no request.
@@ -86,6 +88,11 @@ final class WholeNodeRun {
         (programs, clients) = ([], [])
     }
 
+    /// Whether a merge has gone on for a while without faults.
+    var isMergeLate: Bool {
+        mergeBeganAt.map { faultsEndedAt < .distantFuture && simulation.now > max($0, faultsEndedAt) + .milliseconds(2_000) } ?? false
+    }
+
     /// Programs limit their own waits.
     private func finish(_ programs: [Program]) {
         while simulation.violations.isEmpty, !programs.allSatisfy(\.isFinished) { simulation.run(for: .milliseconds(100)) }
@@ -103,8 +110,14 @@ final class WholeNodeRun {
         for _ in 0..<count { clients.append(start(name, body)) }
     }
 
+    /// Tests and planted bugs name lower seeds.
+    private static let firstFollowedSeed: UInt64 = 40_000
+
     private func startBackups(while applying: Program) -> Program {
         BackupsUnderLoad(whole: self).startClients()
+        if simulation.options.seed >= Self.firstFollowedSeed {
+            startClient("follower") { try SimulatedFollower(program: $0).run(while: applying) }
+        }
         return start("backup") { try BackupsUnderLoad(whole: $0.run).run($0, while: applying) }
     }
 

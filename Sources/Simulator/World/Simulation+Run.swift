@@ -79,11 +79,12 @@ extension Simulation {
 
     /// Checks the replicas and their files, once faults and load have ended.
     func finish() {
-        if !run(atMost: Self.settlingTime, until: { self.areTablesEqual }), violations.isEmpty {
+        if !run(atMost: Self.settlingTime, until: { self.cluster.shards.indices.allSatisfy(self.areTablesEqual) }), violations.isEmpty {
             fail("liveness: all is well, and the tables stand at different slots\(views)")
         }
-        rest()
-        if violations.isEmpty { check() }
+        // With many short sessions the groups are never quiet all at once.
+        let hasRested: Bool = rest(Array(cluster.shards.indices))
+        if violations.isEmpty { check { if !hasRested { _ = rest([$0]) } } }
     }
 
     /// In four runs of ten, a part of the network fails until further notice. The other nodes have to serve again within the settling time.
@@ -133,27 +134,30 @@ extension Simulation {
 
     /// Runs until every table is committed and no work is under way. That needs the right moment, because short sessions are kept alive all
     /// the time. It may take long, because a seed may have the log compacted in steps of a single slot.
-    private func rest() {
-        var (counts, changedAt) = (chosen.map(\.entries.count), now)
+    private func rest(_ ordinals: [Int]) -> Bool {
+        var entryCounts: [Int] { ordinals.map { chosen[$0].entries.count } }
+        var (counts, changedAt) = (entryCounts, now)
         // Sessions are kept alive at fixed intervals. Steps as long as the pause itself could miss every gap between those entries.
         for _ in 0..<4000 {
             run(for: .milliseconds(25))
-            if counts != chosen.map(\.entries.count) { (counts, changedAt) = (chosen.map(\.entries.count), now) }
+            if counts != entryCounts { (counts, changedAt) = (entryCounts, now) }
             guard now >= changedAt + .milliseconds(250) else { continue }
             // A leader keeps what it sent to a node that does not come back, so its queues need not be empty.
             let isQuiet = nodes.allSatisfy { node in
                 nodes.contains(where: \.isOut)
                     || node.life?.replicas.allSatisfy { shard in
-                        !isMember(node, shard: shard.ordinal) || loadCheck.remainder(shard.server.load) == nil
+                        !ordinals.contains(shard.ordinal) || !isMember(node, shard: shard.ordinal)
+                            || loadCheck.remainder(shard.server.load) == nil
                     } ?? true
             }
             // A node that has found a wrong table starts again, and writes what it has applied only after its first seconds.
             let areSettled = nodes.allSatisfy { now >= $0.startedAt + .milliseconds(3_000) }
-            guard isQuiet, areSettled, areTablesEqual else { continue }
-            if areLogsTidy { return }
+            guard isQuiet, areSettled, ordinals.allSatisfy(areTablesEqual) else { continue }
+            if areLogsTidy { return true }
             // Reading all ledgers is too slow for each step.
             changedAt = now
         }
+        return false
     }
 
     /// After this long without faults, everything has to work.
@@ -163,12 +167,10 @@ extension Simulation {
     private static let answerTime: TimeSpan = .milliseconds(1_000)
     private static let answerTimeUnderLoad: TimeSpan = .milliseconds(3_000)
 
-    private var areTablesEqual: Bool {
-        cluster.shards.indices.allSatisfy { ordinal in
-            nodes.allSatisfy {
-                $0.isOut || !isMember($0, shard: ordinal)
-                    || $0.life?.shards[ordinal].openServer?.report.appliedUpTo == chosen[ordinal].lastSlot
-            }
+    private func areTablesEqual(ofShard ordinal: Int) -> Bool {
+        nodes.allSatisfy {
+            $0.isOut || !isMember($0, shard: ordinal)
+                || $0.life?.shards[ordinal].openServer?.report.appliedUpTo == chosen[ordinal].lastSlot
         }
     }
 

@@ -2,6 +2,7 @@
 // Draws /cluster.json. Whatever comes from there is written as text, never as markup.
 
 const refreshMilliseconds = 2000;
+const listedMax = 24;
 const words = { failure: "Not served: ", warning: "To do: ", passing: "Under way: " };
 const number = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const precise = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 });
@@ -49,13 +50,30 @@ function curve(steps, value, name, text) {
 // The table is built anew only when nodes or shards change; then its cells are filled.
 let shape = "";
 
-function build(picture) {
-  const found = JSON.stringify([picture.nodes.map((node) => node.name), picture.shards.map((shard) => shard.name)]);
+/** Many shards become one row that counts the states of each node's replicas, unless the reader asks for all. */
+function shownShards(picture) {
+  element("all-shards-label").hidden = picture.shards.length <= listedMax;
+  if (picture.shards.length <= listedMax || element("all-shards").checked) return picture.shards;
+  const replicas = picture.nodes.map((node, column) => {
+    const counts = new Map();
+    for (const shard of picture.shards) {
+      const state = shard.replicas[column].state.replace(/ \d+ %/, "");
+      counts.set(state, (counts.get(state) ?? 0) + 1);
+    }
+    const [state, ...more] = [...counts].sort((a, b) => (a[0] < b[0] ? 1 : -1)).map(([name, count]) => `${count} ${name}`);
+    const lag = Math.max(...picture.shards.map((shard) => shard.replicas[column].lag));
+    return counts.has("down") ? { state: "down" } : { state, more, lag };
+  });
+  return [{ name: `${picture.shards.length} shards`, replicas }];
+}
+
+function build(picture, shards) {
+  const found = JSON.stringify([picture.nodes.map((node) => node.name), shards.map((shard) => shard.name)]);
   if (found === shape) return;
   shape = found;
-  const cells = (tag, attributes) => picture.nodes.map(() => make(tag, attributes));
+  const cells = (tag, attributes) => picture.nodes.map((node) => make(tag, { ...attributes, "data-node": node.name }));
   const head = make("tr", { role: "row" }, make("td", { role: "cell" }), ...cells("th", { scope: "col", role: "columnheader" }));
-  const rows = picture.shards.map(() =>
+  const rows = shards.map(() =>
     make("tr", { role: "row" }, make("th", { scope: "row", role: "rowheader" }), ...cells("td", { role: "cell" })));
   const foot = make("tr", { role: "row" }, make("th", { scope: "row", role: "rowheader" }), ...cells("td", { role: "cell" }));
   element("picture").replaceChildren(
@@ -76,20 +94,21 @@ function fill(cell, name, lines, ...more) {
 }
 
 function draw(picture) {
-  build(picture);
+  const shards = shownShards(picture);
+  build(picture, shards);
   const table = element("picture");
   picture.nodes.forEach((node, place) => {
     const isDown = node.silentSince != null;
     const state = isDown ? `down since ${node.silentSince}` : node.error ? `not read: ${node.error}` : `decree ${node.version}`;
     fill(table.tHead.rows[0].cells[place + 1], isDown ? "down" : "", [node.datacenter, `${node.name}, ${node.client}`, state]);
   });
-  picture.shards.forEach((shard, row) => {
+  shards.forEach((shard, row) => {
     const cells = table.tBodies[0].rows[row].cells;
-    fill(cells[0], "", [shard.name, `keys: ${shard.keys}`]);
+    fill(cells[0], "", [shard.name, shard.keys && `keys: ${shard.keys}`, shard.size]);
     shard.replicas.forEach((replica, place) => {
       const name = replica.isLeader ? "leader" : replica.state === "down" ? "down" : "";
       const lag = replica.lag > 0 ? `${number.format(replica.lag)} ${replica.lag === 1 ? "write" : "writes"} behind` : "";
-      fill(cells[place + 1], name, [replica.state, lag, ...(replica.rate?.commandsPerSecond > 0 ? rateLines(replica.rate) : [])]);
+      fill(cells[place + 1], name, [replica.state, ...(replica.more ?? []), lag, ...(replica.rate?.commandsPerSecond > 0 ? rateLines(replica.rate) : [])]);
     });
   });
   const foot = table.tFoot.rows[0].cells;
@@ -123,6 +142,7 @@ function summarize(picture) {
   const state = picture.findings.some((finding) => finding.weight === "failure") ? "Some commands are not served."
     : picture.findings.length > 0 ? "The cluster serves, and needs a look." : "Everything works.";
   setText(element("cluster"), `Cluster ${picture.cluster}`);
+  setText(element("totals"), picture.totals.join("; "));
   setText(
     element("summary"),
     `${state} ${answering.length} of ${picture.nodes.length} nodes answer. `
@@ -145,6 +165,8 @@ async function refresh() {
     document.body.classList.add("stale");
   }
 }
+
+element("all-shards").addEventListener("change", refresh);
 
 async function run() {
   for (;;) {

@@ -1,49 +1,90 @@
 package import Paxos
 import Replica
 import Rows
+import SQLite
 
-/// The chosen entries behind a backup's copy of a table, in a temporary file. Only one page of them is in memory at a time.
+/// Chosen entries of one shard without a gap, in a plain SQLite file. The file is open only during a call, and only a page of entries is in memory.
 ///
-/// The file is a row of `LogPage`s, each behind its size, u64.
+/// Its owner knows up to which slot it counts. Rows behind that are written over.
 package final class BackupLog {
     private let path: String
-    private let fileSystem: any StorageFileSystem
-    private var byteCount: UInt64 = 0
-    /// The slot of the table, which the entries follow.
+    private let medium: StorageMedium
+    private let isDurable: Bool
+    /// The slot that the entries follow.
     package let start: Slot
     package private(set) var last: Slot
 
-    private static let sizeByteCount: Int = MemoryLayout<UInt64>.size
+    private static let pageBytesMax: Int = 4 << 20
+    /// A restore may read while a follower writes.
+    private static let busyMilliseconds: Int32 = 30_000
+    /// The columns of a ledger's table, where `place` is the slot.
+    private static let schema: String = """
+        CREATE TABLE IF NOT EXISTS log_rows (
+            place INTEGER PRIMARY KEY, slot INTEGER NOT NULL, ballot_round INTEGER NOT NULL, ballot_node INTEGER NOT NULL,
+            stamp INTEGER NOT NULL, kind INTEGER NOT NULL, payload BLOB NOT NULL, checksum INTEGER NOT NULL)
+        """
 
-    package init(path: String, after start: Slot, medium: StorageMedium) {
-        (self.path, fileSystem, self.start, last) = (path, medium.fileSystem, start, start)
+    /// The file has the entries up to `last` already.
+    package init(path: String, after start: Slot, through last: Slot? = nil, isDurable: Bool = false, medium: StorageMedium) {
+        (self.path, self.medium, self.isDurable, self.start, self.last) = (path, medium, isDurable, start, last ?? start)
     }
 
     /// Adds an answer of `DECREE LOG READ`, and returns up to which slot that node has entries. Nil if the bytes are no page that follows `last`.
     package func append(page bytes: [UInt8]) throws(StorageError) -> Slot? {
         guard let page = try? LogPage(bytes: bytes) else { return nil }
-        guard let first = page.entries.first, let end = page.entries.last else { return min(page.availableUpTo, last) }
+        guard let first = page.entries.first else { return min(page.availableUpTo, last) }
         guard first.slot == last.next else { return nil }
-        var writer: ByteWriter = ByteWriter(capacity: Self.sizeByteCount + bytes.count)
-        writer.write(UInt64(bytes.count))
-        writer.write(raw: bytes)
-        try fileSystem.write(writer.bytes, to: path, at: byteCount)
-        (byteCount, last) = (byteCount + UInt64(writer.count), end.slot)
+        try append(page.entries)
         return page.availableUpTo
     }
 
-    /// Passes the entries up to `end` to `body`, in their order.
-    package func forEachPage(through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
-        var (offset, reached): (UInt64, Slot) = (0, start)
-        while reached < min(end, last) {
-            let head: [UInt8] = try fileSystem.read(path, at: offset, count: Self.sizeByteCount)
-            let size: UInt64 = head.reversed().reduce(0) { $0 << 8 | UInt64($1) }
-            offset += UInt64(Self.sizeByteCount)
-            guard size <= byteCount, let page = try? LogPage(bytes: try fileSystem.read(path, at: offset, count: Int(size))),
-                page.entries.first?.slot == reached.next
-            else { throw .damaged(path, "it is not what was written: check the disk, and take the backup again") }
-            try body(page.entries.filter { $0.slot <= end })
-            (offset, reached) = (offset + size, reached.advanced(by: page.entries.count))
+    /// The entries follow `last`.
+    package func append(_ entries: [SlottedEntry]) throws(StorageError) {
+        guard let end = entries.last else { return }
+        let connection: Connection = try connect()
+        try stored(path) { () throws(SQLiteError) in
+            try connection.execute(isDurable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY")
+            let transaction: SQLite.Transaction = try connection.begin()
+            try connection.execute(Self.schema)
+            let statement: Statement = try connection.prepare(LogRow.write)
+            for row in entries { try LogRow.write(row, at: Int64(clamping: row.slot.rawValue), with: statement) }
+            try transaction.commit()
         }
+        last = end.slot
+    }
+
+    /// Passes the entries behind `first` and up to `end` to `body`, in their order.
+    package func forEachPage(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
+        throws(StorageError)
+    {
+        var reached: Slot = max(start, first)
+        while reached < min(end, last) {
+            let page: [SlottedEntry] = try page(after: reached, through: min(end, last))
+            guard let row = page.last else { throw .damaged(path, "it lacks slot \(reached.next), or that is not what was written") }
+            try body(page)
+            reached = row.slot
+        }
+    }
+
+    private func page(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
+        guard try medium.fileSystem.byteCount(of: path) != nil else { return [] }
+        let connection: Connection = try connect()
+        return try stored(path) { () throws(SQLiteError) in
+            let statement: Statement = try connection.prepare(LogRow.read)
+            try statement.bind(first.next.rawValue, at: 1)
+            var (page, byteCount): ([SlottedEntry], Int) = ([], 0)
+            while byteCount < Self.pageBytesMax, try statement.step(), let row = LogRow.entry(statement),
+                row.slot == first.next.advanced(by: page.count), row.slot <= end
+            {
+                page.append(row)
+                byteCount += row.entry.byteCount
+            }
+            return page
+        }
+    }
+
+    /// A reader too has to roll back what a killed follower has left. SQLite opens a protected file for reading only.
+    private func connect() throws(StorageError) -> Connection {
+        try Database.connect(path, .readWrite, busyTimeout: Self.busyMilliseconds, vfs: medium.vfs)
     }
 }

@@ -6,21 +6,56 @@ package import ShardState
 /// A backup's copy of a table, which no other program has open. It goes on through the state machine, as a replica's table does. The file is
 /// open only during a call, so that a backup of many shards has one of them in memory at a time.
 package struct BackupTable {
-    private let path: String
+    package let path: String
     private let medium: StorageMedium
 
     package init(path: String, medium: StorageMedium) { (self.path, self.medium) = (path, medium) }
+
+    /// Makes the file of a shard that has applied nothing.
+    package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {
+        try medium.fileSystem.delete(path)
+        let state: TableState = TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1)
+        try SnapshotFile.makeEmpty(path, state, vfs: medium.vfs)
+    }
+
+    /// Makes the file a copy of a snapshot, or of a replica's table with its write-ahead log. The copy has this release's schema.
+    package func copy(from source: String) throws(StorageError) {
+        try medium.fileSystem.delete(path)
+        let group: GroupRecord? = try Reading.file(source, .table) { (connection) throws(StorageError) in
+            try stored(path) { () throws(SQLiteError) in
+                let backup: TableBackup = try TableBackup(of: connection, to: path, vfs: medium.vfs)
+                while try !backup.step() {}
+            }
+            return try GroupRecord.read(connection, source)
+        }
+        guard let group else { throw .damaged(source, "it is missing or empty") }
+        try SnapshotFile.upgrade(path, medium.vfs)
+        try SnapshotFile.finish(path, group, vfs: medium.vfs)
+    }
+
+    /// The last entry that it has applied, and how many keys it has.
+    package func position() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
+        guard let state = try TableState.read(reader(), path) else { throw StorageError(.damaged, "\(path) has no state row") }
+        return (state.appliedUpTo, state.stamp, state.keyCount)
+    }
+
+    /// Replaces the record of which keys the shard serves.
+    package func record(_ transfers: KeyTransfers) throws(StorageError) {
+        let connection: Connection = try Database.connect(path, .readWrite, vfs: medium.vfs)
+        try stored(path) { () throws(SQLiteError) in try TransferRows.write(transfers.all, connection) }
+    }
 
     package func transfers() throws(StorageError) -> KeyTransfers { try TransferRows.read(reader(), path) }
 
     /// The transactions across shards that have a part in it.
     package func parts() throws(StorageError) -> [OpenTransaction] { try PartRows.read(reader(), path).all.map(\.open) }
 
-    /// Applies the entries of `log` up to `end`. The table is at the start of `log`.
+    /// Applies the entries of `log` up to `end`. The table is at one of its slots, or at its start.
     package func rollForward(_ log: BackupLog, through end: Slot) throws(StorageError) {
-        guard end > log.start else { return }
+        let start: Slot = try position().slot
+        guard end > start else { return }
         try change { (table, group) throws(StorageError) in
-            try log.forEachPage(through: end) { (entries) throws(StorageError) in
+            try log.forEachPage(after: start, through: end) { (entries) throws(StorageError) in
                 for entry in entries { group.take(entry) }
                 try table.replay(entries)
                 // No replica takes these reports, and they would pile up.

@@ -42,7 +42,7 @@ package enum ReplicaRestore {
 extension StorageFileSystem {
     /// Copies a file that no connection has open, piece by piece. The caller syncs the copy when it renames it. Returns false if the file is empty,
     /// or shrinks meanwhile.
-    @discardableResult func copy(_ path: String, to other: String) throws(StorageError) -> Bool {
+    @discardableResult package func copy(_ path: String, to other: String) throws(StorageError) -> Bool {
         guard let byteCount = try byteCount(of: path) else { throw StorageError(.other, "\(path) is missing") }
         var offset: UInt64 = 0
         while offset < byteCount {

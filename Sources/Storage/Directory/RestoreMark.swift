@@ -7,6 +7,9 @@ package struct RestoreMark {
     /// The files that a restore makes in a shard's directory, before the node has ever run.
     private static let prefixes = ["restoring.sqlite", "table-", "ledger.sqlite"]
 
+    /// A directory for the files that a restore needs only while it runs. No shard has a dot in its name.
+    package static let scratch: String = "restoring.files"
+
     private let path: String
     private let directory: String
     private let fileSystem: FileSystem = FileSystem()
@@ -48,7 +51,7 @@ package struct RestoreMark {
         for name in try fileSystem.entries(of: directory) where FileSystem.isDirectory("\(directory)/\(name)") {
             replicas.append("\(directory)/\(name)")
             for file in try fileSystem.entries(of: "\(directory)/\(name)") {
-                guard Self.prefixes.contains(where: { file.hasPrefix($0) }) else {
+                guard name == Self.scratch || Self.prefixes.contains(where: { file.hasPrefix($0) }) else {
                     throw StorageError(
                         .foreign,
                         "\(directory)/\(name)/\(file) is nothing that a restore has left: name another directory, or empty this one")

@@ -95,6 +95,9 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// How long the commits have taken, nearly all of it for their syncs. May be called on any thread, and does not wait for a commit.
     package var commitTimes: DurationHistogram { times.withLock { $0 } }
 
+    /// Nil unless a write waits.
+    package var stall: StorageStall? { state.withLock { $0.reports.stall } }
+
     /// Closes the file after all earlier work. A write that still waits is dropped without an answer.
     package func close() {
         file.beginClosing()
@@ -173,7 +176,9 @@ package final class LedgerStore: LedgerPort, Sendable {
         if let hasRoom { tell(hasRoom: hasRoom) }
         guard let milliseconds else { return }
         let named = obstacle.named { fileSystem.lockHolders(of: path) }
-        handlers.stalled(StorageStall(path: path, milliseconds: milliseconds, obstacle: named))
+        let stall: StorageStall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
+        state.withLock { $0.reports.stall = stall }
+        handlers.stalled(stall)
     }
 
     private func tell(hasRoom: Bool) {

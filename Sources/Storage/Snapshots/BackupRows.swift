@@ -9,6 +9,10 @@ package final class BackupRows {
     private var machine: StateMachine
     private var rows: OverlaidRows
 
+    /// Each may have megabytes.
+    private static let elementsAtOnce: Int = 64
+
+    package var transfers: KeyTransfers { machine.transfers }
     package var libraries: [FunctionLibrary] { machine.libraries.all }
 
     /// The file of an earlier release is migrated in a copy at `scratchPath`, which goes with this value.
@@ -43,12 +47,37 @@ package final class BackupRows {
         }
     }
 
+    /// The log's time, in milliseconds since 1970.
+    package var time: UInt64 { rows.time }
+
+    /// Passes the rows of the keys in these ranges to `body`, as a split would send them. They include what has expired.
+    package func forEachRow(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
+        let time: UInt64 = rows.time
+        rows.forgetTime()
+        defer { rows.advance(to: time) }
+        try forEachKey(where: { key in ranges.contains { $0.contains(key) } }) { key, rows in
+            guard let state = try rows.state(of: key), let content = try rows.content(of: key, state) else { return }
+            switch content {
+            case .string(let value): try body(key, .string(key: key, value: value, expiresAt: state.expiresAt))
+            case .collection(let collection):
+                try body(key, .collection(key: key, collection, expiresAt: state.expiresAt, isNew: true))
+                var range: ElementRange = .all
+                while case let page = try rows.elements(in: range, of: collection.id, limit: Self.elementsAtOnce), let last = page.last {
+                    try body(key, .elements(key: key, page.map { TransferredRow.ChangedElement(subkey: $0.subkey, value: $0.value) }))
+                    range = range.following(last.subkey)
+                }
+            }
+        }
+    }
+
     /// Leaves out the copies of keys that a split has not handed over yet, or has already. Keys that have expired may come.
-    package func forEachKey(_ body: (Key, any ReadableRows) throws -> Void) throws {
+    package func forEachKey(_ body: (Key, any ReadableRows) throws -> Void) throws { try forEachKey(where: machine.transfers.serves, body) }
+
+    private func forEachKey(where isWanted: (Key) -> Bool, _ body: (Key, any ReadableRows) throws -> Void) throws {
         do {
             var after: UInt64 = 0
             while case let page = try rows.keys(after: after, limit: 1000), let last = page.last {
-                for row in page where machine.transfers.serves(row.key) { try body(row.key, rows) }
+                for row in page where isWanted(row.key) { try body(row.key, rows) }
                 after = last.id
             }
         } catch let error as SQLiteError {

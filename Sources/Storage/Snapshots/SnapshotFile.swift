@@ -28,6 +28,11 @@ enum SnapshotFile {
     static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, vfs: String?) throws(StorageError) -> TableState {
         invariant(witness.incarnation.isWitness, "only a witness skips slots without their rows")
         let state = TableState(owner: witness.owner, incarnation: witness.incarnation, generation: witness.generation, appliedUpTo: slot)
+        try makeEmpty(path, state, vfs: vfs)
+        return state
+    }
+
+    static func makeEmpty(_ path: String, _ state: TableState, vfs: String?) throws(StorageError) {
         try changing(path, vfs) { (connection) throws(SQLiteError) in try connection.execute(DatabaseKind.table.creationPragmas) }
         try upgrade(path, vfs)
         try changing(path, vfs) { (connection) throws(SQLiteError) in
@@ -36,7 +41,6 @@ enum SnapshotFile {
             try state.update(with: try connection.prepare(TableState.update))
             try transaction.commit()
         }
-        return state
     }
 
     /// Makes the file the table of this incarnation of the replica. The file keeps its name, and is durable on return.

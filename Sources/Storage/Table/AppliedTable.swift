@@ -148,6 +148,7 @@ struct AppliedTable: ~Copyable {
 
     var appliedUpTo: Slot { state.appliedUpTo }
     var appliedStamp: Stamp { state.stamp }
+    var keyCount: UInt64 { rows.count }
     var deferred: DeferredCommands { machine.deferred }
 
     /// Whether there are applied changes that are in no batch yet.
@@ -374,6 +375,7 @@ struct AppliedTable: ~Copyable {
                 try turns.record($0, &$1)
             }
             if case .step = command.mutation { return .step }
+            if command.mutation.bringsFlush { turns.noteFlush(in: state.owner.shardName, at: slot, outcome) }
             return AppliedCommand(
                 session: command.session, sequence: command.sequence, outcome: outcome, changes: rows.takeChanges(of: command.mutation))
         } catch {

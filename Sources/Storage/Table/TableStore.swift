@@ -17,6 +17,7 @@ package final class TableStore: TablePort, Sendable {
     private let viewReader: ViewReader
     let prefetch: RowPrefetch?
     private let reportsChanges = Atomic(false)
+    private let appliedKeyCount: Atomic<UInt64> = Atomic(0)
     /// Whether a flush for `makeDurable` is under way.
     private let isFlushing = Atomic(false)
 
@@ -52,6 +53,12 @@ package final class TableStore: TablePort, Sendable {
         // Write what the start has applied, even if nothing more comes.
         executor.enqueue { [self] in takeBacklog() }
     }
+
+    /// The rows of all databases, as of a moment ago.
+    package var keyCount: UInt64 { appliedKeyCount.load(ordering: .relaxed) }
+
+    /// Nil unless a write waits.
+    package var stall: StorageStall? { writer.stall }
 
     package func apply(_ entries: [SlottedEntry]) {
         // An election alone must not give a thousand idle tables a share of the caches.
@@ -201,6 +208,7 @@ package final class TableStore: TablePort, Sendable {
             var after = TableFollowUp()
             try body(&table, &after)
             if let parts = table.takePartChanges() { after.events.append(.parts(parts)) }
+            appliedKeyCount.store(table.keyCount, ordering: .relaxed)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
             after.batch = table.dueBatch()
             // The batch does not count any more, so memory has room again.
@@ -322,6 +330,7 @@ package final class TableStore: TablePort, Sendable {
         guard isAnswered, let last = waiting.isEmpty ? entries.last?.slot : table.appliedUpTo else { return }
         if count > 0 || waiting.isEmpty { after.events.append(.applied(upTo: last, outcomes)) }
         after.events += hashes.map(StorageEvent.hashed)
+        for line in table.turns.takeNotices() { after.continuations.append { [handlers] in handlers.noticed(line) } }
         if let expiry = table.earlierExpiry() { after.events.append(.expiry(expiry)) }
     }
 }

@@ -140,8 +140,12 @@ final class TableWriter: Sendable {
             let path = file.perform({ (file) throws(StorageError) in file.path })
         else { return }
         let named = obstacle.named { medium.fileSystem.lockHolders(of: path) }
-        handlers.stalled(StorageStall(path: path, milliseconds: milliseconds, obstacle: named))
+        let stall: StorageStall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
+        reports.withLock { $0.stall = stall }
+        handlers.stalled(stall)
     }
+
+    var stall: StorageStall? { reports.withLock { $0.stall } }
 
     private func giveReserveUp() {
         var room = DiskSpace(directory: nodeDirectory, medium)

@@ -14,6 +14,7 @@ final class TurnRecorder {
     /// For each running write, by its slot: the last key whose events it has caused. They come only once.
     private var notified: [UInt64: Key] = [:]
 
+    private var notices: [String] = []
     private var parts: [TransactionID: OpenTransaction?] = [:]
     /// The replica knows nothing of the parts that this table has begun with.
     var owesAllParts: Bool = false
@@ -44,6 +45,16 @@ final class TurnRecorder {
         let changed: [TransactionID: OpenTransaction?] = exchange(&parts, with: [:])
         return exchange(&owesAllParts, with: false) ? PartChanges(all: all()) : PartChanges(changed)
     }
+
+    /// An operator who wants the keys back needs the slot.
+    func noteFlush(in shard: String, at slot: Slot, _ outcome: Outcome) {
+        if case .failed(let failure) = outcome, failure != .deferred { return }
+        guard isAnswering else { return }
+        notices.append("FLUSHALL or FLUSHDB at slot \(slot): decree restore --before \(shard):\(slot) goes back to the keys before it")
+    }
+
+    /// Lines for the node's log.
+    func takeNotices() -> [String] { exchange(&notices, with: []) }
 
     func moveLate(to outcomes: inout [AppliedCommand]) { if !late.isEmpty { outcomes += exchange(&late, with: []) } }
 }

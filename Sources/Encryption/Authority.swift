@@ -1,0 +1,123 @@
+import Foundation
+package import NIOCore
+package import NIOSSL
+import SwiftASN1
+import X509
+
+/// The certificates of `authority.pem`. Each counts as a root, also one that another authority has issued.
+package struct Authority: Sendable {
+    /// The algorithms of a handshake. The library's own list lacks Ed25519 and P-521.
+    private static let signatures: [NIOSSL.SignatureAlgorithm] = [
+        .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
+        .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
+    ]
+    private static let signaturesOfCertificates: [Certificate.SignatureAlgorithm] = [
+        .ecdsaWithSHA256, .ecdsaWithSHA384, .ecdsaWithSHA512, .ed25519, .sha1WithRSAEncryption, .sha256WithRSAEncryption,
+        .sha384WithRSAEncryption, .sha512WithRSAEncryption,
+    ]
+
+    private let certificates: [NIOSSLCertificate]
+    let roots: [Certificate]
+
+    package init(_ certificates: [NIOSSLCertificate]) {
+        self.certificates = certificates
+        roots = certificates.compactMap(Certificate.init)
+    }
+
+    /// The library follows a chain only to a certificate that has signed itself.
+    var needsOwnCheck: Bool { !roots.isEmpty && !roots.contains { $0.subject == $0.issuer } }
+
+    package func add(to configuration: inout TLSConfiguration) {
+        configuration.trustRoots = .certificates(certificates)
+        configuration.verifySignatureAlgorithms = Self.signatures
+    }
+
+    /// Encrypts a client's connection. The library compares the server's names.
+    package func handler(_ context: NIOSSLContext, serverName: String?) throws -> any ChannelHandler {
+        guard needsOwnCheck else { return try NIOSSLClientHandler(context: context, serverHostname: serverName) }
+        return try NIOSSLClientHandler(context: context, serverHostname: serverName) { chain, promise in
+            verify(chain, promise) { (try? $0.get()) != nil }
+        }
+    }
+
+    /// `accepts` gets the names in the first certificate, on the event loop.
+    func verify(
+        _ chain: [NIOSSLCertificate], _ promise: EventLoopPromise<NIOSSLVerificationResult>,
+        _ accepts: @escaping @Sendable (Result<[String], EncryptionProblem>) -> Bool
+    ) {
+        let checked: EventLoopPromise<Result<[String], EncryptionProblem>> = promise.futureResult.eventLoop.makePromise()
+        checked.completeWithTask { await names(in: chain) }
+        checked.futureResult.map { accepts($0) ? .certificateVerified : .failed }.cascade(to: promise)
+    }
+
+    func names(in shown: [NIOSSLCertificate]) async -> Result<[String], EncryptionProblem> {
+        let chain: [Certificate] = shown.compactMap(Certificate.init)
+        guard let leaf = chain.first, chain.count == shown.count else {
+            return .failure(EncryptionProblem(shown.isEmpty ? "it shows no certificate" : "its certificate \(Certificate.unreadable)"))
+        }
+        var verifier: Verifier<AnyPolicy> = Verifier(rootCertificates: CertificateStore(roots)) {
+            AnyPolicy {
+                RFC5280Policy()
+                NamesAndUses()
+            }
+        }
+        switch await verifier.validate(leaf: leaf, intermediates: CertificateStore(chain.dropFirst())) {
+        case .validCertificate: return .success(leaf.nodeNames)
+        case .couldNotValidate(let failures):
+            let reason: String? = failures.first.map { "is refused: \($0.policyFailureReason)" }
+            return .failure(EncryptionProblem(cause(in: chain, otherwise: reason ?? "is not from this cluster's authority")))
+        }
+    }
+
+    /// The certificates that have issued the first one, and so on. Of two with the same name, the one that lasts longer counts.
+    func issuers(of chain: [Certificate]) -> [Certificate] {
+        guard let leaf = chain.first else { return [] }
+        let path: UnfoldFirstSequence<Certificate> = sequence(first: leaf) { last in
+            guard !roots.contains(last) else { return nil }
+            let (trusted, shown): ([Certificate], [Certificate]) = (
+                roots.filter { $0.subject == last.issuer }, chain.filter { $0.subject == last.issuer && $0 != last }
+            )
+            return (trusted.isEmpty ? shown : trusted).max { $0.notValidAfter < $1.notValidAfter }
+        }
+        return Array(path.dropFirst().prefix(chain.count))
+    }
+
+    /// The verifier does not say which of its rules was broken.
+    private func cause(in chain: [Certificate], otherwise: String) -> String {
+        let own: String = "the certificate of \(chain[0].nodeNames.first ?? "nobody")"
+        for certificate in [chain[0]] + issuers(of: chain) {
+            let name: String = certificate == chain[0] ? own : "the authority \(certificate.subject)"
+            guard certificate.notValidAfter > Date() else {
+                return "\(name) has expired, on \(certificate.notValidAfter.formatted(.iso8601))"
+            }
+            guard certificate.notValidBefore <= Date() else { return "\(name) is not valid yet: is a clock wrong?" }
+            guard roots.contains(certificate) || Self.signaturesOfCertificates.contains(certificate.signatureAlgorithm) else {
+                return "\(name) has a signature that nodes can't check, such as RSA-PSS: have it signed with ECDSA, Ed25519 or PKCS #1"
+            }
+            let known: [ASN1ObjectIdentifier] = RFC5280Policy().verifyingCriticalExtensions + NamesAndUses().verifyingCriticalExtensions
+            if let unknown = certificate.extensions.first(where: { $0.critical && !known.contains($0.oid) }) {
+                return "\(name) has the critical extension \(unknown.oid), which nodes do not know: issue it without that mark"
+            }
+        }
+        return "\(own) \(otherwise)"
+    }
+}
+
+/// Accepts the critical extensions that say whose certificate it is, and that it is one for TLS.
+private struct NamesAndUses: VerifierPolicy {
+    let verifyingCriticalExtensions: [ASN1ObjectIdentifier] = [.X509ExtensionID.subjectAlternativeName, .X509ExtensionID.extendedKeyUsage]
+
+    func chainMeetsPolicyRequirements(chain: UnverifiedCertificateChain) -> PolicyEvaluationResult {
+        guard chain.leaf.extensions[oid: .X509ExtensionID.extendedKeyUsage]?.critical == true,
+            let uses = try? chain.leaf.extensions.extendedKeyUsage,
+            !uses.contains(where: { $0 == .serverAuth || $0 == .clientAuth || $0 == .any })
+        else { return .meetsPolicy }
+        return .failsToMeetPolicy(reason: "its extended key usage has neither serverAuth nor clientAuth")
+    }
+}
+
+extension Certificate {
+    static let unreadable: String = "has a key or a form that nodes can't use: they know P-256, P-384, P-521, Ed25519 and plain RSA keys"
+
+    init?(_ certificate: NIOSSLCertificate) { try? self.init(derEncoded: certificate.toDERBytes()) }
+}

@@ -1,0 +1,32 @@
+import Foundation
+package import NIOCore
+
+/// Who may use a port that encrypts.
+package struct HTTPAccess: Sendable {
+    package typealias Login = (name: String, password: [UInt8])
+    /// Makes the TLS handler of a connection. It calls its argument, on the event loop, if the other side needs no login.
+    package typealias Encrypt = @Sendable (_ trusted: @escaping @Sendable () -> Void) -> any ChannelHandler
+
+    let encrypt: Encrypt
+    private let allows: @Sendable (_ path: String, Login?) -> Bool
+
+    package init(encrypt: @escaping Encrypt, allows: @escaping @Sendable (_ path: String, Login?) -> Bool) {
+        (self.encrypt, self.allows) = (encrypt, allows)
+    }
+
+    /// Nil if the request may be answered. `authorization` is its header field of that name.
+    func refusal(of path: String, authorization: String?) -> HTTPAnswer? {
+        guard !allows(path, authorization.flatMap(Self.login)) else { return nil }
+        return .line(
+            "log in as a user that may send DECREE STATUS", status: 401,
+            fields: [HTTPAnswer.Field("WWW-Authenticate", "Basic realm=\"Decree\", charset=\"UTF-8\"")])
+    }
+
+    private static func login(_ field: String) -> Login? {
+        let words: [Substring] = field.split(separator: " ")
+        guard words.count == 2, words[0].lowercased() == "basic", let bytes = Data(base64Encoded: String(words[1])),
+            let colon = bytes.firstIndex(of: UInt8(ascii: ":"))
+        else { return nil }
+        return (String(decoding: bytes[..<colon], as: UTF8.self), Array(bytes[colon...].dropFirst()))
+    }
+}

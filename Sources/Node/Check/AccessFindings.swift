@@ -1,0 +1,54 @@
+import ClusterFile
+import Encryption
+import Foundation
+import Sharding
+
+/// What `decree check` finds in the users' file and the certificates, beyond whether a node can read its own.
+struct AccessFindings {
+    let cluster: ClusterDescription
+    let configurationPath: String
+
+    /// The files may be on other machines only.
+    func ofAllNodes() async -> [CheckFinding] {
+        var findings: [CheckFinding] = ofUsers()
+        guard let settings = cluster.encryption else {
+            return findings
+                + (cluster.settings.monitoring == .open ? [] : [.problem(.configuration("monitoring: it needs the certificates of tls:"))])
+        }
+        let folder: String = AccessFiles.path(settings.folder, besides: configurationPath)
+        let present: [NodeDescription] = cluster.nodes.filter { FileManager.default.isReadableFile(atPath: "\(folder)/\($0.name).key") }
+        for node in present { findings += await of(node) }
+        let absent: [String] = cluster.nodes.filter { !present.contains($0) }.map(\.name)
+        return findings
+            + (absent.isEmpty ? [] : [.note("\(folder) has no key of \(NameList.text(absent)) to read: check there, with --node")])
+    }
+
+    private func ofUsers() -> [CheckFinding] {
+        guard case .file(let name)? = cluster.users else { return [] }
+        let path: String = AccessFiles.path(name, besides: configurationPath)
+        guard FileManager.default.isReadableFile(atPath: path) else {
+            return [.note("\(path) can't be read here: no node starts without it")]
+        }
+        do { _ = try AccessFiles.users(cluster, of: configurationPath) } catch { return [.problem(.configuration("\(error)"))] }
+        return [.sound("the users of \(path) can be read")]
+    }
+
+    func of(_ node: NodeDescription) async -> [CheckFinding] {
+        let files: AccessFiles
+        do { files = try AccessFiles(configurationPath: configurationPath, cluster: cluster, node: node.name) } catch {
+            return [.problem(.configuration("\(error)"))]
+        }
+        guard let encryption = files.encryption else { return [] }
+        if let refusal = await encryption.refusal() {
+            let text: String = "other nodes refuse \(node.name): \(refusal)"
+            return [cluster.nodes.count > 1 ? .problem(.configuration(text)) : .note(text)]
+        }
+        let expiry: [String] = StatusDocument.Certificate(encryption.expiry).findings(of: node.name).map { "\($0.text) \($0.advice)" }
+        let clients: String? = encryption.refusalByClients(at: node.client.host).map {
+            "clients refuse the certificate of \(node.name): \($0)"
+        }
+        let end: String = min(encryption.expiry.own, encryption.expiry.authority ?? .distantFuture).formatted(.iso8601)
+        return [.sound("the certificate of \(node.name) is from the authority, and holds until \(end)")]
+            + (expiry + [clients].compactMap(\.self)).map(CheckFinding.note)
+    }
+}

@@ -1,0 +1,84 @@
+package import ClusterFile
+import Foundation
+import Sharding
+import Storage
+
+/// Turns a stopped node's directory into that of a cluster without the other nodes (docs/protocol.md, "Going back").
+///
+/// The new directory is made inside the old one. One rename decides that it counts, and a start finishes the rest.
+package struct NodeRecovery {
+    /// Makes the directory `new` of a node of `file` from the directory `old`. Returns lines for the operator.
+    package typealias Restore = (_ old: String, _ file: ParsedFile, _ node: String, _ new: String) throws(ExitFailure) -> [String]
+
+    private let configuration: NodeConfiguration
+
+    /// The lost nodes may have had later epochs, and would not believe an earlier one that says that they are removed.
+    private static let epochsSkipped: Int = 1000
+    private static let (unfinished, decided): (String, String) = ("recovery.part", "recovery.ready")
+
+    init(configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
+        configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
+    }
+
+    /// After a failure the directory is as it was.
+    func prepare(_ restore: Restore) throws(ExitFailure) -> [String] {
+        let (directory, rows): (String, ClusterRows) = (configuration.directory, rowsWithoutOthers)
+        let (work, map): (String, String) = ("\(directory)/\(Self.unfinished)", ClusterDescription.mapName)
+        try? FileManager.default.removeItem(atPath: work)
+        defer { try? FileManager.default.removeItem(atPath: work) }
+        try Self.make(work)
+        let lines: [String] = try restore(directory, try ParsedFile(text: rows.text), configuration.node.name, "\(work)/new")
+        try Self.make("\(work)/new/\(map)")
+        try Self.make("\(work)/former")
+        let epoch: Int = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.epochsSkipped
+        // The node's own file stays as it is, and names the nodes with which the cluster can grow again.
+        try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows).write("\(work)/new")
+        let users: String = NodeUsers.path(directory)
+        guard link(users, NodeUsers.path("\(work)/new")) == 0 || errno == ENOENT else { throw OutputFile.failure("keep", users) }
+        try Self.sync("\(work)/new/\(map)")
+        try Self.move(work, to: "\(directory)/\(Self.decided)")
+        return lines
+    }
+
+    private var rowsWithoutOthers: ClusterRows {
+        var rows: ClusterRows = configuration.rows
+        for node in configuration.cluster.nodes where node.id != configuration.node.id { rows.set("nodes/\(node.name)", to: "removed") }
+        for key in ["settings/replicas", "settings/placed"] { rows.set(key, to: nil) }
+        for shard in configuration.cluster.shards + configuration.cluster.removedShards {
+            rows.change(shard: shard.name, dropping: ["nodes", "replicas", "witnesses", "leader"])
+        }
+        return rows
+    }
+
+    /// Exchanges the directories if a recovery has been decided, and returns where the former ones are.
+    static func finish(in directory: String) throws(ExitFailure) -> String? {
+        let ready: String = "\(directory)/\(decided)"
+        guard FileManager.default.fileExists(atPath: ready) else { return nil }
+        let lock: NodeLock
+        do { lock = try NodeLock(directory: directory) } catch { throw ExitFailure(error) }
+        defer { lock.release() }
+        for name in (try? FileManager.default.contentsOfDirectory(atPath: "\(ready)/new")) ?? [] where name != "LOCK" {
+            if FileManager.default.fileExists(atPath: "\(directory)/\(name)") {
+                try move("\(directory)/\(name)", to: "\(ready)/former/\(name)")
+            }
+            try move("\(ready)/new/\(name)", to: "\(directory)/\(name)")
+        }
+        let former: String = "\(directory)/before-recovery.\(WallClock.microseconds() / 1000)"
+        if FileManager.default.fileExists(atPath: "\(ready)/former") { try move("\(ready)/former", to: former) }
+        try? FileManager.default.removeItem(atPath: ready)
+        return former
+    }
+
+    private static func make(_ path: String) throws(ExitFailure) {
+        do { try StorageMedium.operatingSystem().fileSystem.makeDirectory(path) } catch { throw ExitFailure(error) }
+    }
+
+    private static func sync(_ directory: String) throws(ExitFailure) {
+        do { try StorageMedium.operatingSystem().fileSystem.syncDirectory(directory) } catch { throw ExitFailure(error) }
+    }
+
+    private static func move(_ path: String, to other: String) throws(ExitFailure) {
+        guard rename(path, other) == 0 else { throw OutputFile.failure("rename", path) }
+        for name in [other, path] { try sync((name as NSString).deletingLastPathComponent) }
+    }
+}

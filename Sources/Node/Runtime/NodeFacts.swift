@@ -1,0 +1,20 @@
+import Gateway
+import Synchronization
+
+/// What some parts of a node learn, and its status and its HTTP port need. May be used on any thread.
+final class NodeFacts: Sendable {
+    private let newestBackup: Mutex<UInt64?> = Mutex(nil)
+    private let currentUsers: Mutex<Users>
+
+    init(users: Users) { currentUsers = Mutex(users) }
+
+    /// Until when the newest backup has all writes, in milliseconds since 1970.
+    var backupTime: UInt64? { newestBackup.withLock { $0 } }
+
+    func noteBackup(until time: UInt64) { newestBackup.withLock { $0 = max($0 ?? 0, time) } }
+
+    var users: Users {
+        get { currentUsers.withLock { $0 } }
+        set { currentUsers.withLock { $0 = newValue } }
+    }
+}

@@ -1,0 +1,154 @@
+import ClusterFile
+import Foundation
+import Node
+import Paxos
+import Sharding
+import Storage
+
+/// `decree backup --follow`: keeps generations of a backup, so that a restore reaches every instant of the retention. It may be killed at any time.
+package final class ContinuousBackup {
+    private let access: NodeAccess
+    private let out: String
+    private let keptMilliseconds: UInt64
+    private let source: ConnectedNodes
+    private var current: LogFollower?
+    private var progress: LogFollower.Progress = .current
+    /// Why the last attempt has failed, so that the same line does not come each second.
+    private var obstacle: String?
+    private var notedAt: UInt64 = 0
+
+    private static let notingMilliseconds: UInt64 = 10_000
+    /// A generation whose first round is not complete after so many is begun again.
+    private static let firstRoundsMax: Int = 30
+
+    package init(access: NodeAccess, out: String, keptSeconds: Int) {
+        (self.access, self.out, keptMilliseconds, source) = (access, out, UInt64(keptSeconds) * 1000, ConnectedNodes(access))
+    }
+
+    /// Returns only with an error that waiting can't mend.
+    package func run() throws {
+        let status: ClusterStatus = try source.status()
+        if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.third.rawValue } ?? false }) {
+            throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
+        }
+        if let other = names.first(where: { !["LOCK", "lost+found"].contains($0) && !Self.isGeneration($0) }) {
+            throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
+        }
+        do {
+            let lock: NodeLock = try NodeLock(directory: out)
+            defer { lock.release() }
+            try resume(status)
+            while true {
+                let next: Int64 = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
+                try step()
+                usleep(1000 * UInt32(clamping: max(0, next - source.milliseconds)))
+            }
+        } catch let error as StorageError {
+            throw error.kind == .inUse ? ExitFailure.unavailable("another decree backup --follow writes into \(out)") : ExitFailure(error)
+        }
+    }
+
+    private var names: [String] { (try? FileManager.default.contentsOfDirectory(atPath: out)) ?? [] }
+
+    private static func isGeneration(_ name: String) -> Bool { name.wholeMatch(of: /\d{8}T\d{6}\.\d{3}Z/) != nil }
+
+    private func resume(_ status: ClusterStatus) throws {
+        guard let (directory, manifest) = try FollowManifest.all(in: out).last else { return }
+        guard manifest.cluster == status.cluster else {
+            throw ExitFailure.configuration(
+                "\(out) follows cluster \(manifest.cluster), and this is \(status.cluster): name another directory")
+        }
+        current = follower(manifest, in: directory, status)
+        printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
+    }
+
+    private func step() throws {
+        do {
+            try advance()
+            let isDue: Bool =
+                current.map { source.wallMilliseconds >= $0.manifest.since + keptMilliseconds && progress == .current } ?? true
+            if isDue { try beginGeneration() }
+            guard let current, progress == .current else { return }
+            report(nil)
+            guard current.manifest.until >= notedAt + Self.notingMilliseconds else { return }
+            notedAt = current.manifest.until
+            source.noteBackup(until: notedAt, in: current.status)
+            try deleteOldGenerations()
+        } catch let error as ExitFailure where error.isUnavailable {
+            report("\(error)")
+        } catch let error as StorageError where error.kind == .busy {
+            report("\(error)")
+        }
+    }
+
+    private func advance() throws {
+        guard let follower = current else { return }
+        progress = try follower.round()
+        switch progress {
+        case .current: break
+        case .waiting(let reason): report(reason)
+        case .broken(let reason):
+            printNow("\(follower.directory) ends at \(TimeText.of(follower.manifest.until)): \(reason)")
+            current = nil
+        }
+    }
+
+    private func report(_ new: String?) {
+        guard new != obstacle else { return }
+        printNow(new.map { "waits: \($0)" } ?? "is current again")
+        obstacle = new
+    }
+
+    /// The former generation goes on until the new one has begun, so that no instant lies between them.
+    private func beginGeneration() throws {
+        try deleteOldGenerations()
+        let status: ClusterStatus = try source.status()
+        if let shard = status.shardNames.first(where: { status.leader(of: $0) == nil }) {
+            throw ExitFailure.unavailable("\(shard) has no leader")
+        }
+        let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
+        try StorageMedium.operatingSystem().fileSystem.makeDirectory(directory)
+        let next: LogFollower = follower(nil, in: directory, status)
+        try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
+        for _ in 0..<Self.firstRoundsMax {
+            let first: LogFollower.Progress = try next.round()
+            if case .broken(let reason) = first { throw ExitFailure.unavailable(reason) }
+            try advance()
+            guard first != .current else {
+                (current, progress) = (next, .current)
+                return printNow("\(directory) reaches every instant from \(TimeText.of(next.manifest.since)) on")
+            }
+            source.pause()
+        }
+        throw ExitFailure.unavailable("not every shard gives its log")
+    }
+
+    private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
+        var known: (state: [String], cluster: ClusterDescription)?
+        return LogFollower(manifest, in: directory, source, status, medium: .operatingSystem()) { [source] status, followed in
+            let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
+            if let known, known.state == state { return known.cluster }
+            switch try SavedClusterFile.fetch(status, source) {
+            case .success(let file):
+                guard file.cluster.hasLines(of: followed) else { return file.cluster }
+                try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
+                known = (state, file.cluster)
+                return file.cluster
+            case .failure(let error):
+                guard error.description.hasPrefix("NOPERM") else { return nil }
+                throw ExitFailure.configuration("\(error); --follow needs a user with +decree|config")
+            }
+        }
+    }
+
+    /// Also deletes those that were never finished. The newest one stays, however old it is.
+    private func deleteOldGenerations() throws {
+        let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out)
+        let kept: [String] =
+            all.filter { $0.manifest.until + keptMilliseconds >= source.wallMilliseconds }.map(\.directory) + all.suffix(1).map(\.directory)
+        for path in names.filter(Self.isGeneration).map({ "\(out)/\($0)" }) where !kept.contains(path) {
+            if unlink("\(path)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
+            try? FileManager.default.removeItem(atPath: path)
+        }
+    }
+}

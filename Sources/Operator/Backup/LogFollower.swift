@@ -1,0 +1,156 @@
+import ClusterFile
+package import Node
+import Paxos
+import ShardState
+package import Sharding
+package import Storage
+
+/// Keeps one generation of a followed backup: it copies the snapshots, and then adds to their logs in rounds (docs/protocol.md, "Going back").
+package final class LogFollower {
+    package enum Progress: Hashable, Sendable {
+        /// The generation has all that was acknowledged before the round.
+        case current
+        case waiting(String)
+        /// It can't go on, and another one has to begin.
+        case broken(String)
+    }
+
+    /// Returns the description of the cluster that has this status, or nil if that is unknown for now. One that lacks any of the
+    /// `followed` shards is that of another cluster.
+    package typealias Describe = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
+
+    package let directory: String
+    /// As of the last round. It is on disk once `since` is set.
+    package private(set) var manifest: FollowManifest
+    package private(set) var status: ClusterStatus
+    private let source: any BackupSource
+    private let medium: StorageMedium
+    private let describe: Describe
+    private var logs: [String: LogDownload] = [:]
+
+    /// Continues `manifest`, or begins a generation in an empty directory.
+    package init(
+        _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus, medium: StorageMedium,
+        describe: @escaping Describe
+    ) {
+        self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text)
+        (self.directory, self.source, self.status, self.medium, self.describe) = (directory, source, status, medium, describe)
+        for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
+    }
+
+    /// Comes before the first round of a new generation. It calls `meanwhile` about once a second.
+    package func copySnapshots(askingFirst endpoint: String, meanwhile: () throws -> Void) throws {
+        guard let cluster = try describe(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
+        manifest.removed = cluster.removedShards.map(\.name)
+        var keptUpAt: Int64 = source.milliseconds
+        func keepUp() throws {
+            guard source.milliseconds >= keptUpAt + 1_000 else { return }
+            for name in logs.keys.sorted() { try logs[name]?.keepUp() }
+            try meanwhile()
+            keptUpAt = source.milliseconds
+        }
+        for name in status.shardNames {
+            var shard: FollowManifest.Shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
+            let path: String = FollowManifest.tablePath(of: name, in: directory)
+            let snapshot: SnapshotDownload = try SnapshotDownload.copy(
+                name, of: status, askingFirst: endpoint, to: path, source, medium.fileSystem,
+                began: {
+                    (shard.slot, shard.end) = ($0.slot.rawValue, $0.slot.rawValue)
+                    follow(shard, at: $0.node)
+                }, meanwhile: keepUp)
+            try medium.fileSystem.sync(path)
+            (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
+            manifest.shards.append(shard)
+        }
+    }
+
+    private func follow(_ shard: FollowManifest.Shard, at node: String?) {
+        let hosts: [String] = status.hosts(of: shard.name)
+        logs[shard.name] = LogDownload(
+            shard.name, into: FollowManifest.log(of: shard, in: directory, medium),
+            from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
+    }
+
+    /// Entries count only once a later status has shown that they are of the same groups, and that no unknown shard has begun.
+    package func round() throws -> Progress {
+        let began: UInt64 = source.wallMilliseconds
+        var progress: Progress = .current
+        for name in logs.keys.sorted() {
+            guard let download = logs[name], status.shardNames.contains(name) else { continue }
+            let own: Progress = try fetch(download)
+            if case .broken = progress { continue }
+            if own != .current { progress = own }
+        }
+        let asked: [String] = status.shardNames
+        status = try source.status()
+        guard status.cluster == manifest.cluster else { return .broken("the nodes are of cluster \(status.cluster) now") }
+        for shard in manifest.shards where status.geneses(of: shard.name).contains(where: { $0 != shard.genesis ?? $0 }) {
+            return .broken("\(shard.name) has been restored or recovered")
+        }
+        let followed: [String] = manifest.shards.map(\.name)
+        guard let cluster = try describe(status, followed) else { return .waiting("no node gives the cluster file") }
+        guard cluster.hasLines(of: followed) else { return .broken("the cluster has been restored into other shards") }
+        if let name = try acceptRemovals(of: cluster) { return .broken("\(name) was removed before its log had been fetched") }
+        let new: [String] = status.shardNames.filter { logs[$0] == nil && !manifest.removed.contains($0) }
+        for name in new {
+            manifest.shards.append(FollowManifest.Shard(name: name))
+            follow(FollowManifest.Shard(name: name), at: nil)
+        }
+        guard new.isEmpty, logs.keys.allSatisfy(asked.contains) else { return .waiting("the shards have changed") }
+        for (index, shard) in manifest.shards.enumerated() {
+            guard let genesis = status.geneses(of: shard.name).first, let log = logs[shard.name]?.log else {
+                if progress == .current, logs[shard.name] != nil { progress = .waiting("no replica of \(shard.name) answers") }
+                continue
+            }
+            (manifest.shards[index].genesis, manifest.shards[index].end) = (genesis, log.last.rawValue)
+        }
+        if progress == .current {
+            (manifest.since, manifest.until) = (manifest.since == 0 ? began : manifest.since, max(began, manifest.until))
+        }
+        if manifest.since > 0 { try manifest.write(in: directory, medium.fileSystem) }
+        return progress
+    }
+
+    private func fetch(_ download: LogDownload) throws -> Progress {
+        download.use(status.hosts(of: download.shard))
+        let end: Slot? = try download.end(askingFirst: status.hosts(of: download.shard).first, retries: false)
+        try download.keepUp()
+        if download.log.last < end ?? Slot(.max) { try download.fetchFromAll() }
+        guard let end else { return .waiting("\(download.shard) has no leader") }
+        guard download.log.last < end else { return .current }
+        guard download.isCompacted else { return .waiting("no node gives the end of the log of \(download.shard)") }
+        return .broken("no node has slot \(download.log.last.next) of \(download.shard) any more; a larger log-slots allows longer pauses")
+    }
+
+    /// Returns a removed shard that may have had writes which this generation lacks.
+    private func acceptRemovals(of cluster: ClusterDescription) throws -> String? {
+        for shard in cluster.removedShards where !manifest.removed.contains(shard.name) {
+            var isEmptied: Bool = shard.isCalledOff
+            if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
+                let own: FollowManifest.Shard = manifest.shards[index]
+                let table: BackupTable = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), medium: medium)
+                let steps: MoveLog = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.transfers())
+                isEmptied = isEmptied || steps.hasMerged
+                if isEmptied { manifest.shards[index].end = log.last.rawValue }
+            }
+            guard isEmptied else { return shard.name }
+            manifest.removed.append(shard.name)
+            logs[shard.name] = nil
+        }
+        return nil
+    }
+}
+
+extension ClusterStatus {
+    fileprivate func geneses(of shard: String) -> [String] { replicas(of: shard).compactMap(\.replica.genesis) }
+
+    /// The leader comes first.
+    fileprivate func hosts(of shard: String) -> [String] {
+        let all: [(node: Answer, replica: StatusDocument.Shard)] = replicas(of: shard)
+        return (all.filter { $0.replica.role == "leader" } + all.filter { $0.replica.role != "leader" }).map(\.node.client)
+    }
+}
+
+extension ClusterDescription {
+    func hasLines(of names: [String]) -> Bool { Set((shards + removedShards).map(\.name)).isSuperset(of: names) }
+}

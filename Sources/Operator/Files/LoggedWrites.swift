@@ -1,0 +1,53 @@
+import Commands
+import Paxos
+import Rows
+import ShardState
+import Storage
+
+/// Turns the chosen entries of one replica into rows of the table `writes`: one for each key of each command.
+struct LoggedWrites {
+    private let names: [NodeID: String]
+    /// A transaction across shards counts at its commit.
+    private var prepared: [TransactionID: [WritesFile.Row]] = [:]
+
+    private static let (wordBytesMax, wordsMax, commandBytesMax): (Int, Int, Int) = (1_000, 200, 4_000)
+
+    static func add(of replica: StoredReplica, to file: WritesFile) throws(StorageError) {
+        var writes: LoggedWrites = LoggedWrites(names: try replica.nodeNames())
+        try replica.forEachPage { (entries) throws(StorageError) in
+            try file.add(entries.filter { $0.slot <= replica.chosenUpTo }.flatMap { writes.rows(of: $0) }, of: replica.owner.shardName)
+        }
+    }
+
+    private mutating func rows(of entry: SlottedEntry) -> [WritesFile.Row] {
+        guard case .command(let bytes) = entry.entry.content, !SessionCommand.isTransfer(bytes),
+            let command = try? SessionCommand(bytes: bytes)
+        else { return [] }
+        let node: String? = names[NodeID(rawValue: command.session.node)]
+        switch command.mutation {
+        case .write(let write): return Self.rows(of: write.operation, entry, node)
+        case .transaction(let transaction): return transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
+        case .removeExpired(let keys): return keys.map { Self.row(entry, nil, key: $0, "expired") }
+        case .twoPhase(.prepare(let prepare)): prepared[prepare.id] = prepare.transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
+        case .twoPhase(.abort(let id)): prepared[id] = nil
+        case .twoPhase(.commit(let id, _)): return prepared.removeValue(forKey: id) ?? []
+        default: break
+        }
+        return []
+    }
+
+    private static func rows(of write: any WriteOperation, _ entry: SlottedEntry, _ node: String?) -> [WritesFile.Row] {
+        let text: String = String(decoding: write.text(Quoting(countMax: wordsMax, word)).utf8.prefix(commandBytesMax), as: UTF8.self)
+        guard !write.isFlush else { return [WritesFile.Row(entry, node: node, database: nil, key: nil, command: text)] }
+        return write.keyUses.filter { $0.access.contains(.write) }.map { row(entry, node, key: $0.key, text) }
+    }
+
+    private static func row(_ entry: SlottedEntry, _ node: String?, key: Key, _ command: String) -> WritesFile.Row {
+        WritesFile.Row(entry, node: node, database: Database(of: key).number, key: Database.name(of: key), command: command)
+    }
+
+    private static func word(_ bytes: Bytes) -> String {
+        let name: Bytes = Database.name(of: bytes)
+        return "'\(String(decoding: name.prefix(wordBytesMax), as: UTF8.self))\(name.count > wordBytesMax ? "…" : "")'"
+    }
+}

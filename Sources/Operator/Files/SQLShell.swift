@@ -1,0 +1,144 @@
+package import ClusterFile
+import Foundation
+import Node
+import ShardState
+import Sharding
+import Storage
+
+/// `decree sql`: runs the `sqlite3` shell, read-only, with views over all shards of a node or a backup.
+package struct SQLShell {
+    private struct Shard {
+        let name: String
+        var path: String
+        /// Nil in a backup.
+        let replica: StoredReplica?
+    }
+
+    private static let views: [String] = [
+        "keys", "strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields",
+    ]
+    /// The limit of the usual builds of SQLite.
+    private static let attachedMax: Int = 10
+
+    private var shards: [Shard]
+
+    /// With `only`, the other shards are left out.
+    package init(_ path: String, only: [String]) throws(ExitFailure) {
+        let all: [Shard] = try failing { try Self.shards(at: path) }
+        if let unknown = only.first(where: { name in !all.contains { $0.name == name } }) {
+            throw .usage("\(path) has no table of '\(unknown)': it has \(NameList.text(all.map(\.name)))")
+        }
+        shards = all.filter { only.isEmpty || only.contains($0.name) }
+        guard !shards.isEmpty else {
+            throw .configuration("\(path) has no table with keys: it is a witness, or has not joined its groups yet")
+        }
+    }
+
+    private static func shards(at path: String) throws -> [Shard] {
+        var isDirectory: ObjCBool = false
+        guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
+            throw ExitFailure.configuration("\(path) is not there: name the directory of a node, or a backup")
+        }
+        guard isDirectory.boolValue else { return [Shard(name: try BackupFile(path: path).shardName, path: path, replica: nil)] }
+        if FileManager.default.fileExists(atPath: "\(path)/\(BackupManifest.name)") {
+            return try BackupManifest.read(path).shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
+        }
+        guard try FollowManifest.all(in: path).isEmpty else {
+            throw ExitFailure.configuration(
+                "\(path) has many instants: first make a backup of one, with decree restore --until TIME --out DIR")
+        }
+        let replicas: [StoredReplica] = try (ReplicaPaths.isReplica(path) ? [path] : ReplicaPaths.all(in: path)).map {
+            try StoredReplica(directory: $0)
+        }
+        return replicas.filter(\.hasKeys).map { Shard(name: $0.owner.shardName, path: $0.tablePath, replica: $0) }
+    }
+
+    /// Returns the shell's exit code. `arguments` are its options and queries.
+    package mutating func run(_ arguments: [String]) throws(ExitFailure) -> Int32 {
+        let scratch: String = FileManager.default.temporaryDirectory.path + "/decree-sql-\(UUID().uuidString.prefix(8))"
+        guard mkdir(scratch, 0o700) == 0 else { throw OutputFile.failure("make", scratch) }
+        defer { try? FileManager.default.removeItem(atPath: scratch) }
+        // Only what a query names has to be made. Queries from standard input or from a file may name anything.
+        let isKnown: Bool = arguments.contains { $0.lowercased().contains("select ") } && !arguments.contains { $0.hasPrefix(".") }
+        let words: Set<String> = Set(arguments.flatMap { $0.lowercased().split { !$0.isLetter && $0 != "_" } }.map(String.init))
+        try failing {
+            let writes: WritesFile = try WritesFile(path: "\(scratch)/writes")
+            for (index, shard) in shards.enumerated() {
+                if let replica = shard.replica, !isKnown || words.contains("writes") { try LoggedWrites.add(of: replica, to: writes) }
+                guard try !WritesFile.isCurrent(table: shard.path) else { continue }
+                shards[index].path = "\(scratch)/\(index)"
+                try BackupTable(path: shards[index].path, medium: .operatingSystem()).copy(from: shard.path)
+            }
+            let script: [String] =
+                shards.count <= Self.attachedMax ? try attaching() : try copying(Self.views.filter { !isKnown || words.contains($0) })
+            try OutputFile.write((script + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined(), to: "\(scratch)/views")
+        }
+        return try Self.spawn(["sqlite3", "-cmd", ".read '\(scratch)/views'", "\(scratch)/writes"] + arguments)
+    }
+
+    private func attaching() throws(StorageError) -> [String] {
+        let filters: [String] = try shards.map(filter)
+        // The names of schemas have no case, and two are taken.
+        var taken: Set<String> = ["main", "temp"]
+        let schemas: [String] = shards.enumerated().map { taken.insert($1.name.lowercased()).inserted ? $1.name : "\($1.name).\($0)" }
+        return zip(shards, schemas).map { attach($0, as: $1) }
+            + Self.views.map { view in
+                let parts: [String] = shards.indices.map { select(view, of: shards[$0], in: schemas[$0]) + filters[$0] }
+                return "CREATE TEMP VIEW \(view) AS \(parts.joined(separator: " UNION ALL "))"
+            }
+    }
+
+    private func copying(_ views: [String]) throws(StorageError) -> [String] {
+        var script: [String] = ["PRAGMA synchronous = OFF"]
+        for (index, shard) in shards.enumerated() {
+            let filter: String = try filter(shard)
+            let copies: [String] = views.map {
+                (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: shard, in: "one") + filter
+            }
+            script += [attach(shard, as: "one")] + copies + ["DETACH one"]
+        }
+        return script
+    }
+
+    /// A file without a write-ahead log is not in use. Opening it in the usual way would leave one behind.
+    private func attach(_ shard: Shard, as schema: String) -> String {
+        let path: String =
+            URL(fileURLWithPath: shard.path).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
+        return
+            "ATTACH 'file:\(path)?\(FileManager.default.fileExists(atPath: shard.path + "-wal") ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
+    }
+
+    private func select(_ view: String, of shard: Shard, in schema: String) -> String {
+        "SELECT *, \(Self.quoted(shard.name)) AS shard FROM \(Self.quoted(schema)).\(view)"
+    }
+
+    private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }
+
+    /// While keys move, two tables have their rows.
+    private func filter(_ shard: Shard) throws(StorageError) -> String {
+        let transfers: KeyTransfers = try StoredKeys(backup: shard.path).transfers
+        guard transfers.all.contains(where: { !$0.hasArrived && $0.stage != .finished }) else { return "" }
+        func blob(_ key: [UInt8]) -> String { "x'\(key.map { String(256 + Int($0), radix: 16).dropFirst() }.joined())'" }
+        let ranges: [KeyBounds] = transfers.servedRanges + transfers.all.filter { $0.stage == .handingOver }.map(\.keys)
+        let conditions: [String] = ranges.map { range in
+            "CAST(key AS BLOB) >= \(blob(range.lower))" + (range.upper.map { " AND CAST(key AS BLOB) < \(blob($0))" } ?? "")
+        }
+        return " WHERE " + (conditions.isEmpty ? "0" : conditions.joined(separator: " OR "))
+    }
+
+    /// Ctrl-C ends a query of the shell, and must not end this process, which has to delete its files.
+    private static func spawn(_ words: [String]) throws(ExitFailure) -> Int32 {
+        let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
+        defer { for argument in arguments { free(argument) } }
+        let variables: [UnsafeMutablePointer<CChar>?] = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
+        defer { for variable in variables { free(variable) } }
+        var (process, status): (pid_t, Int32) = (0, 0)
+        let code: Int32 = posix_spawnp(&process, words[0], nil, nil, arguments, variables)
+        guard code == 0 else {
+            throw .unavailable("can't run sqlite3: \(String(cString: strerror(code))); install the package of that name")
+        }
+        signal(SIGINT, SIG_IGN)
+        while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
+    }
+}

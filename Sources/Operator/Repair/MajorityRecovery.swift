@@ -1,0 +1,98 @@
+package import ClusterFile
+import Foundation
+import Node
+import RESP
+import Sharding
+
+/// `decree recover`: has the last node of a cluster become a cluster of its own, and says what may be missing.
+package struct MajorityRecovery {
+    private let access: NodeAccess
+    private let survivor: StatusDocument
+    /// All other nodes.
+    private let others: [String]
+
+    private static let listedMax: Int = 24
+    /// A node that has started again raises its shards' feature level a moment after their elections.
+    private static let servingSeconds: Int = 60
+
+    /// Throws unless the node at the endpoint is the only one with data, and has every shard.
+    package init(access: NodeAccess) throws(ExitFailure) {
+        guard let address = try? Address(text: access.endpoint) else { throw .usage("'\(access.endpoint)' is no address: write host:port") }
+        let status: ClusterStatus = try ClusterStatus.gather(from: access)
+        let survivor: StatusDocument
+        do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
+        (self.access, self.survivor, others) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })
+        guard !ClusterDiagnosis(status).withoutMajority.isEmpty else {
+            throw .configuration("every shard has a majority, as far as decree status shows: a single lost node needs decree replace")
+        }
+        let manual: String = "see \"A lost majority\" in docs/running.md"
+        let voting: [String] = status.nodes.filter { $0.status?.shards.contains { ["leader", "follower"].contains($0.role) } ?? false }.map(
+            \.name)
+        if let other = voting.first(where: { $0 != survivor.node }) {
+            throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
+        }
+        let lacking: [String] = survivor.shards.filter { !$0.hasKeys || $0.role == "stranger" && $0.appliedUpTo == 0 }.map(\.name)
+        guard lacking.isEmpty else { throw .configuration("\(survivor.node) has no keys of \(NameList.text(lacking)): \(manual)") }
+    }
+
+    /// `lost` has to name all other nodes. A partition looks the same from here, and two clusters would serve afterwards.
+    package func run(lost: [String]) throws(ExitFailure) {
+        printNow(completeness)
+        guard Set(lost) == Set(others) else {
+            throw .usage(
+                "nothing has changed. Make sure that \(NameList.text(others)) never run with their directories again, "
+                    + "and add --lost \(others.joined(separator: ","))")
+        }
+        do throws(QueryError) { _ = try ask("NOW") } catch {
+            // The node may stop before its answer has left.
+            guard !error.isAnswer else { throw .configuration("\(survivor.node): \(error.reason)") }
+        }
+        printNow("\(survivor.node) stops, and makes new replicas from its tables and logs")
+        let lines: [String] = try report()
+        for line in lines where lines.count <= Self.listedMax || !line.contains("with its log up to") { printNow(line) }
+        let deadline: Int = time(nil) + Self.servingSeconds
+        while !isServing {
+            guard time(nil) < deadline else {
+                throw .unavailable("\(survivor.node) has recovered, and does not serve yet: its log says why")
+            }
+            usleep(50_000)
+        }
+        printNow(
+            "\(survivor.node) serves all shards, with one replica each. Its former files are in its directory, under before-recovery.*")
+        printNow("to grow again, run decree apply with the former cluster file, and start \(NameList.text(others)) with empty directories")
+    }
+
+    private var completeness: String {
+        let unknown: [String] = survivor.shards.filter { $0.stalenessMilliseconds == nil }.map(\.name)
+        guard unknown.isEmpty else {
+            return
+                "\(survivor.node) does not know how current it is: writes that were acknowledged after the last entry of a shard may be missing"
+        }
+        let age: Double = survivor.shards.compactMap(\.stalenessMilliseconds).max() ?? 0
+        let time: UInt64 = UInt64(max(0, Date().timeIntervalSince1970 * 1000 - age - 1000))
+        return "\(survivor.node) has all writes that were acknowledged before \(TimeText.of(time)); later ones may be missing"
+    }
+
+    private func ask(_ word: String) throws(QueryError) -> Reply {
+        try NodeClient(Address(client: access.endpoint), access).ask(["DECREE", "RECOVER", word], timeoutSeconds: 30)
+    }
+
+    /// The copies take as long as they take, and the node does not answer meanwhile.
+    private func report() throws(ExitFailure) -> [String] {
+        var progress: PeriodicLine = PeriodicLine()
+        while true {
+            do throws(QueryError) { return (try ask("REPORT").text ?? "").split(separator: "\n").map(String.init) } catch {
+                if error.isAnswer, !error.description.hasPrefix("BUSY") {
+                    throw .configuration("\(survivor.node) has not recovered: \(error.reason)")
+                }
+            }
+            progress.print("waits for \(survivor.node); it goes on without this command, and its log has the result")
+            usleep(50_000)
+        }
+    }
+
+    private var isServing: Bool {
+        guard let status = try? ClusterStatus.status(of: Address(client: access.endpoint), access) else { return false }
+        return status.shards.allSatisfy { $0.role == "leader" && $0.featureLevel == status.supportedFeatureLevel }
+    }
+}

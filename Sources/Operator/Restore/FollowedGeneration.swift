@@ -1,0 +1,71 @@
+import ClusterFile
+import Paxos
+import Sharding
+package import Storage
+
+/// One generation of `decree backup --follow`, as a restore reads it.
+package struct FollowedGeneration {
+    let directory: String
+    let manifest: FollowManifest
+
+    package init(_ manifest: FollowManifest, in directory: String) { (self.manifest, self.directory) = (manifest, directory) }
+
+    /// The newest one in the follower's directory that reaches the point. Nil if that is no such directory.
+    static func find(_ point: RestorePoint, in path: String) throws -> FollowedGeneration? {
+        let all: [FollowedGeneration] = try FollowManifest.all(in: path).map { FollowedGeneration($1, in: $0) }
+        guard !all.isEmpty else { return nil }
+        if let found = try all.last(where: { try $0.reaches(point) }) { return found }
+        var spans: [ClosedRange<UInt64>] = []
+        for manifest in all.map(\.manifest) {
+            let former: ClosedRange<UInt64>? = spans.last?.contains(manifest.since) == true ? spans.popLast() : nil
+            spans.append((former?.lowerBound ?? manifest.since)...max(manifest.until, former?.upperBound ?? 0))
+        }
+        let times: String = spans.map { "from \(TimeText.of($0.lowerBound)) to \(TimeText.of($0.upperBound))" }.joined(separator: ", and ")
+        guard case .until(let time) = point else {
+            throw ExitFailure.configuration("\(path) has no such entry: write SHARD:SLOT as the node's log says it; it reaches \(times)")
+        }
+        throw ExitFailure.configuration("\(path) does not reach \(TimeText.of(time)), only \(times)")
+    }
+
+    private func reaches(_ point: RestorePoint) throws(StorageError) -> Bool {
+        switch point {
+        case .end: return true
+        case .until(let time): return manifest.since...manifest.until ~= time
+        case .before(let name, let slot):
+            guard let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 }) else {
+                return false
+            }
+            return try FollowManifest.log(of: shard, in: directory, .operatingSystem()).entry(at: slot)?.stamp.rawValue ?? 0
+                >= manifest.since
+        }
+    }
+
+    /// Takes as long as reading all snapshots.
+    func checkFiles() throws(ExitFailure) {
+        for shard in manifest.shards where shard.slot > 0 {
+            let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
+            let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
+            guard byteCount != shard.bytes || hexadecimal(hash) != shard.hash else { continue }
+            throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from \(FollowManifest.name)")
+        }
+    }
+
+    /// Each table is a copy at its `path`.
+    package func shards(medium: StorageMedium, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+        var all: [LoggedShard] = []
+        for shard in manifest.shards {
+            let table: BackupTable = BackupTable(path: path(shard.name), medium: medium)
+            if shard.slot == 0 {
+                try table.makeEmpty(
+                    for: ReplicaOwner(
+                        cluster: manifest.cluster, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name,
+                        shard: ShardID(name: shard.name)))
+            } else {
+                try medium.fileSystem.delete(table.path)
+                try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
+            }
+            all.append(try LoggedShard(name: shard.name, table: table, log: FollowManifest.log(of: shard, in: directory, medium)))
+        }
+        return all
+    }
+}

@@ -1,0 +1,81 @@
+import ClusterFile
+import Paxos
+import Replica
+package import ShardState
+import Sharding
+
+/// Which table has the valid rows of which keys, also in the middle of a split or a merge.
+package struct KeyHolders {
+    /// By the name of the shard.
+    package let ranges: [String: [KeyBounds]]
+    private let transfers: [String: KeyTransfers]
+
+    /// Keys that are being handed over are served by neither shard. The former one has their last state until the other one has opened.
+    init(_ transfers: [String: KeyTransfers]) {
+        self.transfers = transfers
+        let byNumber: [UInt32: KeyTransfers] = Dictionary(transfers.map { (ShardID(name: $0).rawValue, $1) }) { $1 }
+        var ranges: [String: [KeyBounds]] = [:]
+        for (name, own) in transfers {
+            let between: [KeyTransfer] = own.all.filter { transfer in
+                guard transfer.stage == .handingOver, let receiver = transfer.receiver else { return false }
+                let link: KeyTransfer.Link = transfer.link == .split(to: receiver) ? .first : .mergeFrom(ShardID(name: name).rawValue)
+                return byNumber[receiver]?[link]?.hasArrived != true
+            }
+            ranges[name] = own.servedRanges + between.map(\.keys)
+        }
+        self.ranges = ranges
+    }
+
+    /// A table that does not know its range yet counts only for the keys with which the cluster file lets it begin.
+    func check(against cluster: ClusterDescription) throws(ExitFailure) {
+        let known: [KeyBounds] = ranges.filter { transfers[$0.key]?.incoming != nil }.values.joined().sorted {
+            $0.lower.lexicographicallyPrecedes($1.lower)
+        }
+        for (former, latter) in zip(known, known.dropFirst()) where former.contains(latter.lower) {
+            throw .configuration(
+                "two tables have the keys from \(KeyText.quoted(latter.lower)) on, which were moving then: name another instant")
+        }
+        for origin in cluster.shards + cluster.removedShards where origin.source == nil {
+            let first: KeyBounds = KeyBounds(cluster.history.firstRange(of: origin))
+            let missing: [KeyBounds] = (known + (ranges[origin.name] ?? [])).reduce([first]) { rest, range in
+                rest.flatMap { $0.subtracting(range) }
+            }
+            guard let keys = missing.first, origin.isRemoved || cluster.history.family(of: origin).count > 1 || origin.target != nil else {
+                continue
+            }
+            throw .configuration(
+                "no table has the keys '\(KeyRange.text(from: keys.lower, to: keys.upper))' as of then: they were moving, or in a shard that has been removed"
+            )
+        }
+    }
+
+    /// Whether the tables are those of these shards, with all their splits and merges finished.
+    func fit(_ cluster: ClusterDescription) -> Bool {
+        func outline(_ transfers: KeyTransfers) -> [KeyTransfer] {
+            transfers.all.filter { $0.stage != .calledOff }.map {
+                KeyTransfer($0.link, keys: $0.keys, attempt: min($0.attempt, 1), stage: $0.hasArrived ? .finished : $0.stage)
+            }
+        }
+        let names: Set<String> = Set(cluster.shards.map(\.name))
+        return ranges.allSatisfy { names.contains($0.key) || $0.value.isEmpty }
+            && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(Self.finishedTransfers(of: $0, in: cluster)) }
+    }
+
+    /// What the table of a shard says once all splits and merges of the cluster file are finished.
+    static func finishedTransfers(of shard: ShardDescription, in cluster: ClusterDescription) -> KeyTransfers {
+        let history: ShardHistory = cluster.history
+        func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
+            KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
+        }
+        let first: KeyRange = history.firstRange(of: shard)
+        var all: [KeyTransfer] = [
+            shard.source == nil ? transfer(.first, first, .finished, attempt: 0) : transfer(.first, first, .handedOver)
+        ]
+        for other in cluster.shards + cluster.removedShards where !other.isCalledOff {
+            if other.source == shard.id { all.append(transfer(.split(to: other.id.rawValue), history.firstRange(of: other), .finished)) }
+            if other.target == shard.id { all.append(transfer(.mergeFrom(other.id.rawValue), other.keys, .handedOver)) }
+        }
+        if let target = shard.target { all.append(transfer(.mergeInto(target.rawValue), shard.keys, .finished)) }
+        return KeyTransfers(all)
+    }
+}

@@ -1,0 +1,102 @@
+package import ClusterFile
+import Foundation
+import Node
+import Paxos
+import Sharding
+import Storage
+
+/// `decree restore`: makes the directory of one node of a new cluster, while no node of that cluster runs.
+package struct NodeRestore {
+    private let source: RestoreSource
+    private let cluster: ClusterDescription
+    private let node: NodeDescription
+    private let directory: String
+    /// The source's cluster file, if the node is to run with it.
+    private var savedText: String?
+
+    /// Without `configurationPath` the source's cluster file counts.
+    package init(_ source: RestoreSource, configurationPath: String?, nodeName: String, directory: String) throws(ExitFailure) {
+        let (file, path): (ParsedFile, String) = try source.clusterFile(configurationPath)
+        try self.init(source, file.cluster, of: path, nodeName: nodeName, directory: directory)
+        savedText = configurationPath == nil ? file.text : nil
+    }
+
+    private init(_ source: RestoreSource, _ cluster: ClusterDescription, of path: String, nodeName: String, directory: String)
+        throws(ExitFailure)
+    {
+        (self.source, self.cluster, self.directory) = (source, cluster, directory)
+        node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
+        try RestorePlan.checkIsFree(directory)
+    }
+
+    /// A `NodeRecovery.Restore`.
+    package static func recover(from old: String, _ file: ParsedFile, node: String, into new: String) throws(ExitFailure) -> [String] {
+        var lines: [String] = []
+        try NodeRestore(try RestoreSource([old], point: .end), file.cluster, of: "the map", nodeName: node, directory: new)
+            .fill(reportingSource: { lines.append($0) }, reportingNode: { _ in })
+        return lines
+    }
+
+    package func run() throws(ExitFailure) {
+        try fill(reportingSource: printNow, reportingNode: printNow)
+        printNow("\(directory) is node \(node.name)'s: restore the same backup for every other node, then start them all")
+    }
+
+    /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
+    private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) {
+        let (plain, scratch): (String?, String) = (try source.backup(of: cluster), "\(directory)/\(RestoreMark.scratch)")
+        // What needs no whole file is refused before anything is made.
+        _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
+        try failing {
+            // The lock creates the directory, and keeps nodes out of it meanwhile.
+            let lock: NodeLock = try NodeLock(directory: directory)
+            defer { lock.release() }
+            let mark: RestoreMark = try RestoreMark(directory: directory)
+            do {
+                defer { try? FileManager.default.removeItem(atPath: scratch) }
+                if plain == nil {
+                    try StorageMedium.operatingSystem().fileSystem.makeDirectory(scratch)
+                    try source.write(to: scratch, for: cluster, report: reportingSource)
+                }
+                try restore(plain ?? scratch, report)
+            }
+            if let savedText { try writeClusterFile(savedText) }
+            try mark.remove()
+        }
+    }
+
+    private func restore(_ backup: String, _ report: (String) -> Void) throws {
+        let plan: RestorePlan = try RestorePlan(backup: backup, cluster: cluster, node: node.id)
+        plan.notes.forEach(report)
+        try plan.checkFiles()
+        let ranges: RangeCheck = RangeCheck(cluster, shards: try storedKeys(of: backup, plan))
+        try ranges.requireAllReceivers()
+        try ranges.run().forEach(report)
+        for item in plan.items {
+            let replica: ReplicaDirectory = try ReplicaDirectory(
+                nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
+                makesWitness: item.shard.witnesses.contains(node.id))
+            let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
+            report("\(item.shard.name): as of slot \(origin.slot)")
+        }
+    }
+
+    /// `decree serve` looks for it there.
+    private func writeClusterFile(_ text: String) throws(ExitFailure) {
+        try OutputFile.write(text, to: "\(directory)/\(SavedClusterFile.name)")
+        printNow("\(directory) has the backup's cluster file: the node starts with decree serve --node \(node.name) --data \(directory)")
+        for missing in SavedClusterFile.missingFiles(of: cluster) {
+            printNow("it also needs \(missing), which no backup has; a relative path begins in \(directory)")
+        }
+    }
+
+    /// The files of other nodes' shards count too, so that all nodes come to the same verdict.
+    private func storedKeys(of backup: String, _ plan: RestorePlan) throws(StorageError) -> [ShardID: StoredKeys?] {
+        var stored: [ShardID: StoredKeys?] = [:]
+        for shard in cluster.shards {
+            let path: String = plan.items.first { $0.shard.id == shard.id }?.path ?? "\(backup)/\(shard.name).sqlite"
+            if FileManager.default.fileExists(atPath: path) { stored[shard.id] = try StoredKeys(backup: path) }
+        }
+        return stored
+    }
+}

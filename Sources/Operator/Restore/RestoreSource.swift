@@ -1,0 +1,146 @@
+package import ClusterFile
+import Foundation
+import Node
+import Paxos
+import Sharding
+import Storage
+
+/// What `decree restore --from` names. It makes a plain backup of that, for the shards of a cluster file.
+package struct RestoreSource {
+    private enum Kind {
+        case backup(String)
+        case followed(FollowedGeneration)
+        case nodes([String])
+    }
+
+    private let kind: Kind
+    private let point: RestorePoint
+
+    /// A flush that came less than this before the instant is probably the one that should be left out.
+    private static let flushWarningMilliseconds: UInt64 = 60_000
+
+    package init(_ paths: [String], point: RestorePoint) throws(ExitFailure) {
+        self.point = point
+        if let absent = paths.first(where: { !FileManager.default.fileExists(atPath: $0) }) {
+            throw .configuration("\(absent) is not there: name the directory or the file that decree backup has made")
+        }
+        if paths.count > 1 || (try? ReplicaPaths.all(in: paths[0])) != nil {
+            kind = .nodes(paths)
+        } else if let generation = try failing({ try FollowedGeneration.find(point, in: paths[0]) }) {
+            kind = .followed(generation)
+        } else {
+            guard point == .end else {
+                throw .configuration(
+                    "\(paths[0]) has no log: --until and --before need a directory of decree backup --follow, or of a stopped node")
+            }
+            kind = .backup(paths[0])
+        }
+    }
+
+    /// The cluster file at `path`, or else the source's own.
+    func clusterFile(_ path: String?) throws(ExitFailure) -> (file: ParsedFile, path: String) {
+        let directory: String =
+            switch kind {
+            case .backup(let path): path
+            case .followed(let generation): generation.directory
+            case .nodes(let paths): paths[0]
+            }
+        let own: String = "\(directory)/\(SavedClusterFile.name)"
+        guard path != nil || FileManager.default.fileExists(atPath: own) else {
+            throw .configuration("\(directory) has no \(SavedClusterFile.name): name the new cluster's file with --config")
+        }
+        return (try ParsedFile(path: path ?? own), path ?? own)
+    }
+
+    /// The source itself, if it is a plain backup of these shards.
+    func backup(of cluster: ClusterDescription) throws(ExitFailure) -> String? {
+        guard case .backup(let path) = kind else { return nil }
+        return try RestorePlan.fits(path, cluster) ? path : nil
+    }
+
+    /// `decree restore --out`.
+    package func writeBackup(to out: String, configurationPath: String?) throws(ExitFailure) {
+        let file: ParsedFile = try clusterFile(configurationPath).file
+        guard mkdir(out, 0o755) == 0 else { throw OutputFile.failure("make", out) }
+        do throws(ExitFailure) {
+            try OutputFile.write(SavedClusterFile.text(of: file), to: "\(out)/\(SavedClusterFile.name)")
+            try write(to: out, for: file.cluster, report: printNow)
+        } catch {
+            try? FileManager.default.removeItem(atPath: out)
+            throw error
+        }
+        printNow("\(out) is a plain backup: decree sql, decree export and decree restore take it")
+    }
+
+    /// `directory` exists, and has no tables.
+    func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) {
+        try failing {
+            let (name, tables, fits): (String, [String: String], Bool) = try prepareTables(in: directory, for: cluster, report: report)
+            let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+            if fits {
+                for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
+            } else {
+                report("the keys are copied into the \(cluster.owners.count) shards of the cluster file")
+                try Resharding.copy(tables, into: cluster, in: directory)
+            }
+            for shard in tables.keys {
+                for suffix in ["", "-log"] { try fileSystem.delete(Self.scratchPath(shard, in: directory) + suffix) }
+            }
+            let shards: [BackupManifest.Shard] = try cluster.shards.map { shard in
+                let table: BackupTable = BackupTable(path: "\(directory)/\(shard.name).sqlite", medium: .operatingSystem())
+                try fileSystem.sync(table.path)
+                return try BackupManifest.shard(shard.name, keys: shard.keys.text, slot: try table.position().slot, cut: nil, in: directory)
+            }
+            try BackupManifest(cluster: name, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards).write(
+                in: directory)
+        }
+    }
+
+    private static func scratchPath(_ shard: String, in directory: String) -> String { "\(directory)/\(shard).former" }
+
+    /// Returns the name of the former cluster, its tables as of the point, and whether those can serve as they are.
+    private func prepareTables(in directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws -> (
+        String, [String: String], Bool
+    ) {
+        func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String) throws -> (String, [String: String], Bool) {
+            let rewind: Rewind = try Rewind(shards, of: former, to: point)
+            for shard in shards { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
+            if !rewind.isWhole {
+                report("a transaction across shards is only in some of its shards: the log of another one ends before it")
+            }
+            return (name, Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }, rewind.keys.fit(cluster))
+        }
+        switch kind {
+        case .backup(let path):
+            let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
+            return (name, tables, false)
+        case .followed(let generation):
+            try generation.checkFiles()
+            if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
+            let former: ClusterDescription = try clusterFile(nil).file.cluster
+            return try rewind(
+                try generation.shards(medium: .operatingSystem()) { Self.scratchPath($0, in: directory) }, of: former, named: former.name)
+        case .nodes(let paths):
+            let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster)
+            defer { withExtendedLifetime(nodes) {} }
+            return try rewind(try nodes.shards { Self.scratchPath($0, in: directory) }, of: nodes.cluster, named: nodes.name)
+        }
+    }
+
+    private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
+        let time: UInt64 = (try shard.log.entry(at: cut)?.stamp ?? shard.stamp).rawValue
+        report("\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut), of \(TimeText.of(time))"))
+        var flush: Slot?
+        try shard.log.forEachPage(after: shard.start, through: cut) { entries in
+            flush = entries.last { $0.entry.stamp.rawValue + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
+        }
+        if let flush { report("\(shard.name): that includes a flush; --before \(shard.name):\(flush) would leave it out") }
+    }
+}
+
+/// Gives the errors of files their exit codes.
+func failing<Result>(_ body: () throws -> Result) throws(ExitFailure) -> Result {
+    do { return try body() } catch {
+        throw error as? ExitFailure ?? (error as? StorageError).map { ExitFailure($0) } ?? .inputOutput("\(error)")
+    }
+}

@@ -1,0 +1,56 @@
+import ClusterFile
+import Node
+import Paxos
+import Sharding
+import Storage
+
+/// The directories of stopped nodes of one cluster, as a restore reads them. No node starts there while this value lives.
+struct StoppedNodes {
+    /// As the nodes knew it.
+    let cluster: ClusterDescription
+    /// The given cluster file may have another one.
+    let name: String
+    /// For each shard, the full replica that has learnt the most, and the rest of its group.
+    private let replicas: [(best: StoredReplica, others: [StoredReplica])]
+    private let locks: [NodeLock]
+
+    /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
+    init(_ directories: [String], given: ClusterDescription) throws {
+        locks = try directories.map { try NodeLock(reading: $0) }
+        let all: [StoredReplica] = try directories.flatMap { try ReplicaPaths.all(in: $0) }.map { try StoredReplica(directory: $0) }
+        if let other = all.first(where: { $0.owner.cluster != all[0].owner.cluster }) {
+            throw ExitFailure.configuration("the directories are of two clusters, \(all[0].owner.cluster) and \(other.owner.cluster)")
+        }
+        let map: ClusterMap? = try directories.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
+        let names: Set<String> = Set(all.map(\.owner.shardName))
+        let isGiven: Bool = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
+        let cluster: ClusterDescription = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
+        if let unknown = names.subtracting((cluster.shards + cluster.removedShards).map(\.name)).min() {
+            throw ExitFailure.configuration(
+                "the directories have the shard \(unknown), which the cluster does not have: name the file that they ran with")
+        }
+        replicas = try cluster.shards.compactMap { shard in
+            let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name }
+            if let best = own.filter(\.hasKeys).max(by: { $0.chosenUpTo < $1.chosenUpTo }) {
+                return (best, own.filter { $0.tablePath != best.tablePath })
+            }
+            // A new shard may never have begun. `KeyHolders` finds out whether it had keys.
+            guard shard.source == nil else { return nil }
+            throw ExitFailure.configuration(
+                "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes"
+            )
+        }
+        (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
+    }
+
+    /// Each table is a copy at its `path`, and its log lies beside it.
+    func shards(path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+        try replicas.map { (replica, others) throws(StorageError) in
+            let name: String = replica.owner.shardName
+            let table: BackupTable = BackupTable(path: path(name), medium: .operatingSystem())
+            return try LoggedShard(
+                name: name, table: table,
+                log: try replica.copy(to: table, logPath: path(name) + "-log", with: others, medium: .operatingSystem()))
+        }
+    }
+}

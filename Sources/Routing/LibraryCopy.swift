@@ -1,0 +1,36 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+
+/// Gives a shard that was added for keys without one the function libraries of another shard.
+///
+/// A client's change goes to both, and may cross a step. So the copy ends only with a step that finds no difference.
+struct LibraryCopy {
+    let source: any CommandExecutor
+    let target: any CommandExecutor
+
+    init(from source: any CommandExecutor, to target: any CommandExecutor) { (self.source, self.target) = (source, target) }
+
+    /// Removes one difference. An entry might not hold all libraries.
+    func step(completion: @escaping (AdministrationReply) -> Void) {
+        read(target, completion) { present in
+            read(source, completion) { wanted in
+                let surplus: LibraryChange? = present.first { !wanted.contains($0) }.map { .delete(name: $0.name) }
+                let missing: LibraryChange? = wanted.first { !present.contains($0) }.map { .load([$0], .replace) }
+                guard let change = surplus ?? missing else { return completion(.done) }
+                target.execute(.mutation(.changeLibraries(change)), isLocal: false) { _ in completion(.progress("gets function libraries"))
+                }
+            }
+        }
+    }
+
+    private func read(
+        _ shard: any CommandExecutor, _ completion: @escaping (AdministrationReply) -> Void, _ body: @escaping ([FunctionLibrary]) -> Void
+    ) {
+        shard.execute(.query(.libraries), isLocal: false) { reply in
+            guard case .outcome(.values(let all)) = reply else { return completion(.progress("waits for a leader")) }
+            body(all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } })
+        }
+    }
+}

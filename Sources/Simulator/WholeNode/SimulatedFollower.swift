@@ -1,0 +1,145 @@
+import ClusterFile
+import FaultVFS
+import Node
+import Operator
+import Paxos
+import Rows
+import ShardState
+import Sharding
+import Storage
+
+/// Follows the logs with the production `LogFollower`, beside all faults, splits and merges, and restores instants of them. `BackupCheck` judges each.
+struct SimulatedFollower {
+    let program: Program
+
+    private static let directory: String = "/follow"
+    private static let instantCount: Int = 4
+
+    private var simulation: Simulation { program.simulation }
+    private var map: ClusterDescription { program.run.plan.maps[program.run.epoch] }
+
+    func run(while applying: Program) throws {
+        var count: Int = 0
+        while !applying.isFinished, !program.run.isRestored {
+            count += 1
+            let vfs: FaultVFS = FaultVFS(name: "\(simulation.name)-follower-\(count)", disk: SimulatedDisk(seed: 0))
+            defer { vfs.unregister() }
+            try program.sleep(milliseconds: 100...1_000)
+            do {
+                try vfs.register()
+                let files: SimulatedFiles = SimulatedFiles(process: vfs.process)
+                try files.makeDirectory(Self.directory)
+                try follow(StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage), while: applying)
+            } catch let ended as Program.Ended {
+                throw ended
+            } catch {
+                simulation.note("\(program.name) begins again: \(error)")
+                if (error as? ExitFailure)?.isUnavailable != true, !program.run.isRestored { try program.fail("instants: \(error)") }
+            }
+        }
+    }
+
+    /// One generation.
+    private func follow(_ medium: StorageMedium, while applying: Program) throws {
+        let source: SimulatedBackup = SimulatedBackup(program: program, isHurried: true)
+        var known: ClusterDescription = map
+        func make(_ manifest: FollowManifest?) throws -> LogFollower {
+            LogFollower(manifest, in: Self.directory, source, try source.status(), medium: medium) { status, _ in
+                // A real node gives its file only if that has the shards of the status.
+                guard let found = program.run.plan.maps[...program.run.epoch].last(where: { $0.shards.map(\.name) == status.shardNames })
+                else { return nil }
+                known = found
+                return found
+            }
+        }
+        var follower: LogFollower = try make(nil)
+        try follower.copySnapshots(askingFirst: program.random.pick(map.nodes).client.description) {}
+        var complete: [Slot]?
+        rounds: while !applying.isFinished {
+            let before: [Slot] = simulation.chosen.map(\.lastSlot)
+            switch try follower.round() {
+            case .current: complete = before
+            case .waiting: break
+            case .broken: break rounds
+            }
+            try program.sleep(milliseconds: 20...400)
+            // A follower that is killed goes on from its last manifest.
+            if complete != nil, program.random.isTrue(perMille: 50) { follower = try make(follower.manifest) }
+        }
+        guard let complete, !program.run.isRestored else { return }
+        // The last entries of a removed shard change no key.
+        let removed: [Int] = known.removedShards.map { simulation.ordinal(of: $0.id) }
+        let needed: [Slot] = complete.enumerated().map { removed.contains($0) ? .none : $1 }
+        try check(follower.manifest, of: known, at: .end, chosenBefore: needed, medium)
+        for point in instants(of: follower.manifest) {
+            try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium)
+        }
+    }
+
+    /// Some lie at a step of a split or a merge, or at a flush. The clocks differ, so an instant by their stamps cuts through both.
+    private func instants(of manifest: FollowManifest) -> [RestorePoint] {
+        var (all, moves, flushes): ([RestorePoint], [RestorePoint], [RestorePoint]) = ([], [], [])
+        for shard in manifest.shards {
+            let entries: [Entry?] = simulation.chosen[simulation.ordinal(of: ShardID(name: shard.name))].entries
+            for slot in shard.slot..<min(shard.end, UInt64(entries.count)) {
+                guard case .command(let bytes)? = entries[Int(slot)]?.content else { continue }
+                let point: RestorePoint = .before(shard: shard.name, Slot(slot + 1))
+                all.append(point)
+                if Self.preparedFlush(entries[Int(slot)]) != nil { flushes.append(point) }
+                guard SessionCommand.isTransfer(bytes), case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation else {
+                    continue
+                }
+                switch command.step {
+                case .handOver, .open, .remove: moves.append(point)
+                default: break
+                }
+            }
+        }
+        return [all, moves, flushes].flatMap { $0.shuffled(using: &program.random).prefix(Self.instantCount) }
+    }
+
+    private static func preparedFlush(_ entry: Entry?) -> TransactionID? {
+        guard case .command(let bytes)? = entry?.content, let mutation = try? SessionCommand(bytes: bytes).mutation, mutation.bringsFlush,
+            case .twoPhase(let step) = mutation
+        else { return nil }
+        return step.id
+    }
+
+    /// Before a flush, each shard has to end at its own part of that one, however near another flush is.
+    private func checkEnds(_ rewind: Rewind, of manifest: FollowManifest, at point: RestorePoint) throws {
+        func entries(_ shard: String) -> [Entry?] { simulation.chosen[simulation.ordinal(of: ShardID(name: shard))].entries }
+        guard case .before(let name?, let slot) = point, let id = Self.preparedFlush(entries(name)[Int(slot.rawValue) - 1]) else { return }
+        for shard in manifest.shards {
+            let parts: [Int] = entries(shard.name).prefix(Int(shard.end)).enumerated().filter { Self.preparedFlush($1) == id }.map(\.offset)
+            guard let end = rewind.ends[shard.name], parts.first ?? -1 >= shard.slot else { continue }
+            try program.expect(parts.contains(Int(end.rawValue)), "instants: \(point) ends \(shard.name) at \(end), and not at the flush")
+        }
+        simulation.count("instant before a flush")
+    }
+
+    private func check(
+        _ manifest: FollowManifest, of cluster: ClusterDescription, at point: RestorePoint, chosenBefore: [Slot], _ medium: StorageMedium
+    ) throws {
+        func path(_ shard: String) -> String { "\(Self.directory)/\(shard).instant" }
+        let rewind: Rewind
+        do {
+            rewind = try Rewind(
+                try FollowedGeneration(manifest, in: Self.directory).shards(medium: medium, path: path), of: cluster, to: point)
+        } catch let error as ExitFailure where point != .end && error.description.contains(/reaches back only|name a later instant/) {
+            // The instant lies among the snapshots.
+            return
+        }
+        let copies: [BackupCheck.Copy] = rewind.cut.sorted { $0.key < $1.key }.map {
+            BackupCheck.Copy(name: $0, cut: Slot($1), added: rewind.added[$0] ?? [])
+        }
+        let check: BackupCheck = BackupCheck(simulation, copies, chosenBefore: chosenBefore)
+        try program.sleep { check.hasLogs || program.run.isRestored }
+        guard !program.run.isRestored else { return }
+        try checkEnds(rewind, of: manifest, at: point)
+        try program.expect(rewind.isWhole, "instants: \(point) has half a transaction")
+        if let problem = try check.problem(medium, path: path) ?? check.problem(ofKeys: rewind.keys.ranges, of: cluster) {
+            try program.fail("instants: \(point): \(problem)")
+        }
+        simulation.count("instant restored")
+    }
+}

@@ -1,0 +1,60 @@
+import Foundation
+import Processes
+import Testing
+
+/// The rows of the table of questions in the manual.
+private func questions() throws -> [(question: String, query: String)] {
+    let manual = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/sql.md")
+    return try String(contentsOf: manual, encoding: .utf8).matches(of: /\n\| ([^|`]+\?) \| `(SELECT [^`]+)` \|/).map {
+        (String($0.1), String($0.2))
+    }
+}
+
+extension ClusterTests {
+    /// Beyond ten shards the views are copies.
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"), arguments: [0, 10])
+    func theQuestionsOfTheManualAreAnsweredOnALiveNode(furtherShards: Int) async throws {
+        let shards =
+            ["  low: { keys: \"..p\" }", "  high: { keys: \"p..z\" }"] + (0..<furtherShards).map { "  z\($0): { keys: \"z\($0)*\" }" }
+        try await withCluster(try Cluster(nodeCount: 1, shards: shards.joined(separator: "\n"))) { cluster in
+            try cluster.startAll()
+            let (data, json) = (cluster.data(of: cluster.nodes[0]), #"{"about":"\#(String(repeating: "x", count: 300))","name":"Ada"}"#)
+            cluster.insist("SET", "user:7", json)
+            cluster.insist("EVAL", "redis.call('SELECT', 2) redis.call('SET', KEYS[1], '{}')", "1", "user:7")
+            cluster.insist("MSET", "greeting", "hello", "session:1", "s")
+            cluster.insist("EXPIRE", "session:1", "1800")
+            cluster.insist("HSET", "order:1", "status", "open", "total", "5")
+            cluster.insist("HSET", "order:2", "status", "paid")
+            cluster.insist("ZADD", "ranking", "1", "ada", "2.5", "grace")
+            cluster.insist("RPUSH", "jobs", "first", "second", "third")
+            cluster.insist("XADD", "events", "1-1", "user", "é:1", "", "", "kind", "login")
+            let answers: [String: Regex<Substring>] = [
+                "What is the value of a key?": /hello/, "What is a field of a JSON value?": /Ada/,
+                "Which keys are the largest?": /(?s)user:7\|string\|\|325\n.*/,
+                "Who wrote a key, and when?": /20[-0-9]+ [:.0-9]+\|dc1\|[^|]*'order:1' 'status' 'open' 'total' '5'/,
+                "How many keys does each shard have?": /high\|4\nlow\|5/, "Which collections have the most elements?": /(?s)jobs\|3\n.*/,
+                "Which hashes have a field with a value?": /order:1/, "Who leads a ranking?": /grace\|2.5\nada\|1.0/,
+                "Which entries of a stream have a field with a value?": /1-1/, "Which keys expire within an hour?": /session:1\|20.*/,
+            ]
+            let isWritten = Deadline(30).wait { (try? cluster.succeed("sql", data, "SELECT id FROM stream_fields"))?.isEmpty == false }
+            cluster.expect(isWritten, "the table's file stays behind")
+            cluster.expect(try questions().map(\.question).sorted() == answers.keys.sorted(), "the manual has other questions")
+            for (question, query) in try questions() {
+                var found = ""
+                let isRight = Deadline(10).wait {
+                    found = ((try? cluster.succeed("sql", data, query)) ?? "").trimmingCharacters(in: .newlines)
+                    return answers[question].flatMap(found.wholeMatch) != nil
+                }
+                cluster.expect(isRight, "\(question) \(found)")
+            }
+            cluster.expect(try cluster.decree(["sql", data, "DELETE FROM writes"], endsWith: 8).contains("readonly"), "it may write")
+            guard furtherShards == 0 else { return }
+            let hashes = try cluster.succeed("sql", data, "SELECT count(*) FROM high.hashes WHERE field = 'status'")
+            cluster.expect(hashes == "0\n", "a string with a TTL is taken for a hash: \(hashes)")
+            for view in ["strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields"] {
+                let plan = try cluster.succeed("sql", data, "EXPLAIN QUERY PLAN SELECT * FROM \(view) WHERE key = 'greeting'")
+                cluster.expect(plan.contains("SEARCH") && !plan.contains(/SCAN (\w+\.)?key_values/), "\(view) scans: \(plan)")
+            }
+        }
+    }
+}

@@ -1,0 +1,35 @@
+import Paxos
+import Storage
+import Testing
+
+@Suite struct StoredReplicaTests {
+    private func stopped(_ entries: [SlottedEntry], chosenUpTo: UInt64) throws -> Replicas {
+        let replicas = Replicas()
+        let replica = try replicas.open()
+        replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: entries, chosenUpTo: Slot(chosenUpTo)))
+        replica.close()
+        return replicas
+    }
+
+    private func log(of all: [Replicas]) throws -> [SlottedEntry] {
+        let (scratch, replicas) = (TemporaryDirectory(), try all.map { try StoredReplica(directory: $0.path) })
+        let table = BackupTable(path: scratch.path + "/table", medium: .operatingSystem())
+        let log = try replicas[0].copy(
+            to: table, logPath: scratch.path + "/log", with: Array(replicas.dropFirst()), medium: .operatingSystem())
+        var entries: [SlottedEntry] = []
+        try log.forEachPage(through: log.last) { entries += $0 }
+        withExtendedLifetime(scratch) {}
+        return entries
+    }
+
+    @Test func eachOpenSlotGetsTheHighestBallotOfAllReplicas() throws {
+        let (third, fourth, sixth) = (set(3, "k", "new", round: 2), set(4, "l", "new", round: 3), set(6, "m", "new", round: 2))
+        let first = try stopped([opening, set(2, "k", "chosen"), set(3, "k", "old"), fourth], chosenUpTo: 2)
+        let second = try stopped([opening, set(2, "k", "chosen"), third, set(4, "l", "old"), sixth], chosenUpTo: 2)
+        for order in [[first, second], [second, first]] {
+            let entries = try log(of: order)
+            try #require(entries.count == 6)
+            #expect([entries[2], entries[3], entries[5]] == [third, fourth, sixth] && entries[4].entry.content == .noOperation)
+        }
+    }
+}
