@@ -47,7 +47,9 @@ package struct ParsedFile: Sendable {
     }
 
     /// Replaces the file at `path`, and keeps the old one as `.former`.
-    package func store(at path: String) throws(ExitFailure) {
+    package func store(at given: String) throws(ExitFailure) {
+        // A symbolic link stays one.
+        let path: String = URL(fileURLWithPath: given).resolvingSymlinksInPath().path
         // The file may hold hashes of passwords.
         var former = stat()
         let file = try OutputFile(path, mode: stat(path, &former) == 0 ? former.st_mode & 0o777 : 0o600)

@@ -15,6 +15,9 @@ struct Balance: ParsableCommand {
     @Option(help: ArgumentHelp("Only split this shard in the middle, whatever its size.", valueName: "shard"))
     var split: [String] = []
 
+    @Option(help: ArgumentHelp("Only move all replicas off this node, which may be down.", valueName: "node"))
+    var drain: [String] = []
+
     @OptionGroup var login: Login
 
     @Flag(help: "Write the advice into the file, and carry it out as decree apply does.")
@@ -28,11 +31,14 @@ struct Balance: ParsableCommand {
 
     func validate() throws {
         guard !apply || !plan else { throw ValidationError("--apply does not go with --plan") }
-        guard every == nil || apply && split.isEmpty else { throw ValidationError("--every needs --apply, and does not go with --split") }
+        guard split.isEmpty || drain.isEmpty else { throw ValidationError("--split does not go with --drain") }
+        guard every == nil || apply && split.isEmpty && drain.isEmpty else {
+            throw ValidationError("--every needs --apply, and does not go with --split or --drain")
+        }
     }
 
     func run() throws {
-        var balance: BalanceRun = BalanceRun(path: config, splitting: split, access: try login.access(endpoint: ""))
+        var balance: BalanceRun = BalanceRun(path: config, splitting: split, draining: drain, access: try login.access(endpoint: ""))
         if let every { try balance.apply(everySeconds: every.count, waitSeconds: wait) }
         if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }
     }

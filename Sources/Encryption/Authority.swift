@@ -25,7 +25,7 @@ package struct Authority: Sendable {
     }
 
     /// The library follows a chain only to a certificate that has signed itself.
-    var needsOwnCheck: Bool { !roots.isEmpty && !roots.contains { $0.subject == $0.issuer } }
+    var needsOwnCheck: Bool { roots.contains { own in !roots.contains { $0.subject == own.issuer } } }
 
     package func add(to configuration: inout TLSConfiguration) {
         configuration.trustRoots = .certificates(certificates)
@@ -117,7 +117,8 @@ private struct NamesAndUses: VerifierPolicy {
 }
 
 extension Certificate {
-    static let unreadable: String = "has a key or a form that nodes can't use: they know P-256, P-384, P-521, Ed25519 and plain RSA keys"
+    static let unreadable: String =
+        "has a key or a signature that nodes can't use: they know P-256, P-384, P-521, Ed25519 and RSA from 2,048 bits on, and no RSA-PSS"
 
     init?(_ certificate: NIOSSLCertificate) { try? self.init(derEncoded: certificate.toDERBytes()) }
 }

@@ -28,7 +28,7 @@ struct CertificateFiles {
         }
         let keyBytes = try Self.read(keyPath)
         do { key = try NIOSSLPrivateKey(bytes: keyBytes, format: .pem) } catch {
-            throw EncryptionProblem("\(keyPath) has no private key in PEM form, or one with a password")
+            throw EncryptionProblem("\(keyPath) has no private key in PEM form, one with a password, or one of Ed448, secp256k1 or RSA-PSS")
         }
         guard let own = chain.first else { throw EncryptionProblem("\(path) has no certificate in PEM form") }
         guard let certificate = Certificate(own) else { throw EncryptionProblem("\(path) \(Certificate.unreadable)") }

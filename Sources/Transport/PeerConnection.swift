@@ -56,6 +56,10 @@ final class PeerConnection {
     private(set) var isAnswering = false
     /// The peer has shown a certificate on this connection.
     private var hasShownCertificate: Bool = false
+    /// How many more handshakes the peer has to cut off before it counts as one without TLS.
+    private var cutOffsLeft: Int = 1
+    /// For a peer that has had TLS. A crash or a pause looks the same once.
+    private static let cutOffsMax: Int = 3
 
     init(
         peer: NodeDescription, name: PeerName, codec: FrameCodec, limits: TransportLimits, encryption: Encryption?,
@@ -282,9 +286,14 @@ extension PeerConnection: StreamDelegate {
             counts.drop(.certificate, "\(peerName) refuses this node's certificate: its log says why")
         }
         // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP.
-        // One with TLS never gets plain TCP, or a bad certificate would turn the encryption off.
+        // One with TLS, or one that is only silent, never gets plain TCP, or a bad certificate would turn the encryption off.
         let hasTLS: Bool = exchange(&hasShownCertificate, with: false) || stream.error.map(Encryption.isAlert) ?? false
-        if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain && !hasTLS }
+        if hasTLS {
+            cutOffsLeft = Self.cutOffsMax
+        } else if !isPlain, silence <= limits.streamSilenceMax {
+            cutOffsLeft = max(cutOffsLeft - 1, 0)
+        }
+        if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain && cutOffsLeft == 0 }
         isAnswering = false
         channelByteCount = 0
         codec.reconnects(to: peer)

@@ -81,9 +81,10 @@ extension PeerTransport: StreamDelegate {
         if let certified = stream.certifiedNames, !certified.contains(names[Int(link.peer.rawValue)]) { throw .uncertified(link.peer) }
         stream.sender = link.peer
         link.heard(on: .streamIn)
+        var isGreeting: Bool = false
         while let section = try frame.nextSection() {
             if case .link(let message) = section {
-                if case .greeting = message { link.peerHasDialled() }
+                if case .greeting = message { isGreeting = true }
                 if case .datagramKey(let number, let bytes) = message, stream.certifiedNames != nil {
                     link.take(DatagramKey(number: number, bytes: bytes))
                 }
@@ -94,6 +95,8 @@ extension PeerTransport: StreamDelegate {
                 deliver(section, from: link, byDatagram: false)
             }
         }
+        // Only once its hello is accepted. Two nodes that refuse each other would otherwise dial without a pause.
+        if isGreeting { link.peerHasDialled() }
     }
 
     func stream(_ stream: StreamHandler, failed error: WireError) {

@@ -167,7 +167,7 @@ extension ClusterTests {
             for node in lost { try cluster.start(node) }
             for node in lost {
                 cluster.expect(cluster.process(node)?.wait(seconds: 30) == .exited(0), "\(node.name) goes on with its former directory")
-                try FileManager.default.removeItem(atPath: cluster.data(of: node))
+                try FileManager.default.moveItem(atPath: cluster.data(of: node), toPath: cluster.data(of: node) + ".lost")
                 try cluster.start(node)
             }
             try cluster.succeed("apply", "--config", cluster.configuration)
@@ -175,6 +175,28 @@ extension ClusterTests {
             cluster.expect(cluster.insist("MGET", "a:kept", "b:kept", "a:last") == expected, "the new nodes lack writes")
             let knowsUser = Deadline(10).wait { (try? RESPClient.ask(cluster.nodes[0].client, ["AUTH", "app", "secret"])) == .ok }
             cluster.expect(knowsUser, "the new nodes lack the users")
+
+            // A lost directory turns up.
+            cluster.kill([lost[1]])
+            func restore(_ other: String, endsWith code: Int32) throws -> String {
+                let sources = ["--from", cluster.data(of: cluster.nodes[2]), "--from", other]
+                return try cluster.decree(
+                    ["restore", "--config", cluster.configuration, "--out", other + ".saved"] + sources, endsWith: code)
+            }
+            let place = cluster.data(of: lost[1])
+            _ = try restore(place, endsWith: 0)
+            cluster.expect(try restore(place + ".lost", endsWith: 78).contains("two histories"), "they are mixed")
+            try FileManager.default.removeItem(atPath: place)
+            try FileManager.default.moveItem(atPath: place + ".lost", toPath: place)
+            try cluster.start(lost[1])
+            let isNamed = Deadline(30).wait {
+                let run = try? Program.run([DecreeExecutable.path, "status", "--endpoint", "\(lost[0].client)"])
+                return run?.output.contains("dc1 on one side, and dc2 on the other, are two clusters") == true
+            }
+            cluster.expect(isNamed, "decree status does not name the cause")
+            cluster.expect(Deadline(30).wait { cluster.status(lost[1])?.uptimeSeconds ?? 0 >= 2 }, "dc2 does not answer")
+            let refused = try #require(cluster.status(lost[1]))
+            cluster.expect(refused.transport.reconnects < 50 * refused.uptimeSeconds, "they dial each other without a pause")
         }
     }
 }

@@ -21,6 +21,30 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func aReplacedNodeGetsTheReplicasThatItsFileLacksAndIsDrained() async throws {
+        let shards = "  all: { keys: \"*\", nodes: [dc1, dc2, dc3] }"
+        try await withCluster(try Cluster(nodeCount: 4, shards: shards)) { cluster in
+            try cluster.startAll()
+            cluster.insist("SET", "kept", "1")
+            let (node, endpoint) = (cluster.nodes[3], ["--endpoint", "\(cluster.nodes[0].client)"])
+            try cluster.succeed("balance", "--config", cluster.configuration, "--drain", "dc3", "--apply")
+            let drained = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
+            cluster.expect(drained.contains("nodes: [dc1, dc2, dc4]"), drained)
+            cluster.kill([node])
+            try FileManager.default.removeItem(atPath: cluster.data(of: node))
+            try cluster.writeConfiguration(shards: shards)
+            try cluster.start(node)
+            let isNamed = Deadline(30).wait {
+                (try? Program.run([DecreeExecutable.path, "status"] + endpoint))?.output.contains("(dc4) has lost its replica of all")
+                    == true
+            }
+            cluster.expect(isNamed, "decree status does not miss the replica")
+            try cluster.decree(["replace", "--node", "dc4"] + endpoint)
+            cluster.kill([cluster.nodes[1]])
+            cluster.expect(cluster.insist("INCR", "kept") == .integer(2), "dc4 does not vote")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func balanceCarriesOutItsAdvice() async throws {
         let shards = "  # all at first\n" + ["a", "b", "c"].map { "  s\($0): { keys: \"\($0)*\", leader: dc1 }" }.joined(separator: "\n")
         try await withCluster(try Cluster(shards: shards)) { cluster in

@@ -42,6 +42,19 @@ import Testing
         #expect(grown.cluster.shards.allSatisfy { Set(($0.nodes ?? []).map { grown.cluster.node($0)?.datacenter }).count == 3 })
     }
 
+    @Test func aDrainedNodeLosesItsReplicasAndNothingElseMoves() throws {
+        let running = try file(
+            twenty + [#"  w: { keys: "w*", nodes: [n0, n1, n2], witnesses: [n0] }"#, #"  x: { keys: "x*", leader: n0 }"#])
+        let (first, fourth) = (NodeID(rawValue: 1), NodeID(rawValue: 4))
+        var rows = running.rows
+        try NodeDrain(["n0"], of: running.cluster).edit(&rows)
+        let next = try applied(try running.with(rows, name: "file"), to: running)
+        let count = running.cluster.shards.count { $0.nodes?.contains(first) == true }
+        #expect(count > 5 && copies(from: running, to: next) == Array(repeating: fourth.rawValue, count: count))
+        #expect(next.cluster.shards.allSatisfy { $0.nodes?.count == 3 && $0.nodes?.contains(first) == false })
+        #expect(next.cluster.shards.flatMap(\.witnesses) == [fourth])
+    }
+
     @Test func anUnchangedFileGetsNoLine() throws {
         let running = try file(twenty)
         #expect(try applied(running, to: running).text == running.text)

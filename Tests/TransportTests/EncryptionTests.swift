@@ -99,6 +99,30 @@ private final class Certificates: Sendable {
         }
     }
 
+    @Test func aSilentPeerIsNotTriedInPlainText() async throws {
+        final class FirstByte: ChannelInboundHandler {
+            typealias InboundIn = ByteBuffer
+            private var take: ((UInt8?) -> Void)?
+
+            init(_ take: @escaping (UInt8?) -> Void) { self.take = take }
+
+            func channelRead(context: ChannelHandlerContext, data: NIOAny) { take.take()?(unwrapInboundIn(data).readableBytesView.first) }
+        }
+        let (description, certificates) = (try await loopbackCluster(), try Certificates())
+        let (group, (bytes, seen)) = (MultiThreadedEventLoopGroup.singleton, AsyncStream.makeStream(of: UInt8?.self))
+        let silent = try await ServerBootstrap(group: group).childChannelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(FirstByte { seen.yield($0) }) }
+        }.bind(host: "127.0.0.1", port: description.nodes[1].peer.port).get()
+        var limits = TransportLimits.quick
+        limits.streamSilenceMax = .milliseconds(100)
+        let encryption = try certificates.encryption(of: "node1", acceptsPlain: true)
+        let node = try await RunningNode(description, id(1), on: group.next(), limits: limits, encryption: encryption)
+        let handshake: UInt8 = 0x16
+        for await byte in bytes.prefix(5) { #expect(byte == handshake) }
+        try await node.stop()
+        try await silent.close()
+    }
+
     private func expectRefusal(
         _ reason: DropReason, _ line: String, _ first: Encryption?, _ second: Encryption?
     ) async throws {

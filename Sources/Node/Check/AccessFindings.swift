@@ -11,6 +11,9 @@ struct AccessFindings {
     /// The files may be on other machines only.
     func ofAllNodes() async -> [CheckFinding] {
         var findings: [CheckFinding] = ofUsers()
+        if cluster.settings.monitoring == .users, cluster.users == nil {
+            findings.append(.note("monitoring: users keeps nobody out while the cluster has no users"))
+        }
         guard let settings = cluster.encryption else {
             return findings
                 + (cluster.settings.monitoring == .open ? [] : [.problem(.configuration("monitoring: it needs the certificates of tls:"))])

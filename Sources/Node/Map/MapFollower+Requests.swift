@@ -32,7 +32,9 @@ extension MapFollower {
                 end(.recover)
                 return .done
             case .reportRecovery:
-                guard let recovery = control?.recovery else { throw .configuration("this process has not recovered its node: see its log") }
+                guard let recovery = control?.recovery else {
+                    throw .configuration("it has started again, and only its log says whether it has recovered")
+                }
                 return .bytes(Array(try recovery.get().joined(separator: "\n").utf8))
             case .takeClusterFile(let text):
                 guard control != nil else {

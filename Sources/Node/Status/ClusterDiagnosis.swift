@@ -6,6 +6,7 @@ package struct ClusterDiagnosis {
     private enum Symptom: Hashable {
         case bootstrapping(awaited: [String])
         case noLeader
+        case twoHistories(nodes: [[String]])
         case noRoom
         case dispute(nodes: [String])
         case olderCopy(node: Int, String)
@@ -23,6 +24,8 @@ package struct ClusterDiagnosis {
     package private(set) var withoutMajority: [String] = []
     /// Those voters.
     private var missing: Set<String> = []
+    /// Then nodes refuse each other, and have different maps, which needs no words of its own.
+    private var hasTwoHistories: Bool = false
 
     private static let waitingShardsMax: Int = 3
 
@@ -50,7 +53,8 @@ package struct ClusterDiagnosis {
     }
 
     private var others: [ClusterFinding] {
-        status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
+        if hasTwoHistories { return [] }
+        return status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
     }
 
     // MARK: Shards
@@ -62,6 +66,12 @@ package struct ClusterDiagnosis {
         }
         let all: [(node: Int, replica: StatusDocument.Shard)] = row.nodes.enumerated().compactMap { index, node in
             node.status?.shards.first.flatMap { $0.hasReplica ? (index, $0) : nil }
+        }
+        let histories: [[String]] = Dictionary(grouping: all.filter { $0.replica.genesis != nil }, by: \.replica.genesis).values
+            .map { $0.map { row.nodes[$0.node].name } }.sorted { $0[0] < $1[0] }
+        guard histories.count < 2 else {
+            hasTwoHistories = true
+            return note(.twoHistories(nodes: histories))
         }
         let leader: StatusDocument.Shard? = all.first { $0.replica.role == "leader" }?.replica
         // Replicas that answer may follow a leader that does not answer here.
@@ -81,6 +91,9 @@ package struct ClusterDiagnosis {
             missing.formUnion(absent)
         } else if !isLed, !isStalled {
             note(.noLeader)
+        }
+        for (index, node) in row.nodes.enumerated() where node.status?.shards.first?.hasReplica == false {
+            if leader?.voters.contains(node.name) == true { note(.lost(node: index)) }
         }
         if leader?.hasRoom == false { note(.noRoom) }
         if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
@@ -134,7 +147,16 @@ package struct ClusterDiagnosis {
                     "Start all nodes: a new cluster begins once they have reached each other."
                 )
             case .noLeader:
-                (.failure, "\(names) \(has) no leader: \(its) commands wait.", "More than half of \(its) nodes have to reach each other.")
+                (
+                    .failure, "\(names) \(has) no leader: \(its) commands wait.",
+                    "More than half of \(its) nodes have to reach each other, and one with keys must not be too far behind the witnesses."
+                )
+            case .twoHistories(let nodes):
+                (
+                    .failure,
+                    "\(names): \(nodes.map { NameList.text($0) }.joined(separator: " on one side, and ")) on the other, are two clusters.",
+                    "One of them was restored or recovered. Stop the nodes that still have their former directories, and start them with empty ones."
+                )
             case .noRoom:
                 (
                     .failure, "\(names) \(verb("refuse")) writes: the disk of \(its) leader has no room, and no other node can take over.",

@@ -11,6 +11,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var datacenter: String
     package var processID: Int32
     package var uptimeSeconds: Int64
+    /// The node's wall clock, in milliseconds since 1970. Nil before release 0.3.0.
+    package var clockMilliseconds: UInt64?
     package var clients: Int
     /// Every node of the cluster file, in its order.
     package var nodes: [Member]

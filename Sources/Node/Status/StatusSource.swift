@@ -108,6 +108,7 @@ final class StatusSource: NodeDescriber {
         }
         document.certificate = parts.encryption.map { StatusDocument.Certificate($0.expiry) }
         document.processID = getpid()
+        document.clockMilliseconds = WallClock.microseconds() / 1000
         document.uptimeSeconds = Int64((WallClock.microseconds() &- startedAt) / 1_000_000)
         document.clients = shards.gateway?.connectedClients ?? 0
         return document

@@ -10,13 +10,15 @@ package struct BalanceRun {
     private let access: NodeAccess
     /// With these, the advice is only to split them.
     private let splitting: [String]
+    /// With these, it is only to empty them.
+    private let draining: [String]
     /// When this process has last split each shard. Its files shrink only some minutes later.
     private var splitAt: [String: Int] = [:]
 
     private static let secondsBetweenSplits: Int = 3600
 
-    package init(path: String, splitting: [String], access: NodeAccess) {
-        (self.path, self.splitting, self.access) = (path, splitting, access)
+    package init(path: String, splitting: [String], draining: [String], access: NodeAccess) {
+        (self.path, self.splitting, self.draining, self.access) = (path, splitting, draining, access)
     }
 
     package mutating func advise() throws(ExitFailure) {
@@ -56,12 +58,22 @@ package struct BalanceRun {
         var rows: ClusterRows = file.rows
         for shard in Set(splitting).sorted() { try split(shard, of: file.cluster, in: &rows, status) }
         guard splitting.isEmpty else { return rows }
+        let running: ClusterDescription? = status.nodes.first { $0.status != nil }.flatMap {
+            try? MapChange.cluster(of: $0.name, status, access)
+        }
+        let placed: ClusterDescription = running.flatMap { try? FileMemory.add(of: $0, to: file, name: path).cluster } ?? file.cluster
+        guard draining.isEmpty else {
+            try NodeDrain(draining, of: placed).edit(&rows)
+            for name in placed.shards.map(\.name) where rows.fields(ofShard: name) != file.rows.fields(ofShard: name) {
+                printNow("  \(name): \(rows.values["shards/\(name)"] ?? "")")
+            }
+            if rows == file.rows { printNow("no shard has a replica on \(NameList.text(draining)): there is nothing to change") }
+            return rows
+        }
         if case let silent = status.nodes.filter({ $0.status == nil }).map(\.name), !silent.isEmpty {
             throw .unavailable("\(silent.joined(separator: ", ")) of \(path) do not answer, so nobody knows what every node has to do")
         }
-        let running: ClusterDescription? = try? MapChange.cluster(of: status.nodes[0].name, status, access)
-        let placed: ClusterDescription? = running.flatMap { try? FileMemory.add(of: $0, to: file, name: path).cluster }
-        let advice: [ClusterBalance.Advice] = ClusterBalance(placed ?? file.cluster, status).advice
+        let advice: [ClusterBalance.Advice] = ClusterBalance(placed, status).advice
         if advice.isEmpty { printNow("every node has about the same to do: there is nothing to change") }
         for item in advice {
             printNow(item.description)

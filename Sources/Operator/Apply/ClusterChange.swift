@@ -118,7 +118,9 @@ package struct ClusterChange {
             let voters = replicas.max { $0.configuration < $1.configuration }?.voters
             let placed = map.running.nodes(of: shard).compactMap { map.running.node($0)?.name }
             guard let node = (voters ?? placed).first(where: removed.contains) else { continue }
-            throw .configuration("\(node) still has a replica of \(shard.name): keep the node in \(path) until decree apply has moved that")
+            throw .configuration(
+                "\(node) still has a replica of \(shard.name): keep the node in \(path) until decree balance --drain \(node) --apply has moved that"
+            )
         }
     }
 

@@ -9,28 +9,51 @@ final class ConnectedNodes: BackupSource {
     /// A page of a log has at least one entry, however long that is.
     private static let replyBytesMax: Int = 1 << 30
 
-    private let access: NodeAccess
+    /// A node that hangs would cost a timeout for each shard.
+    private static let silenceMilliseconds: Int64 = 10_000
+
+    /// Its endpoint is the node that has given the last status.
+    private var access: NodeAccess
+    /// The nodes that have let a request time out, and when.
+    private var silentAt: [String: Int64] = [:]
     /// Connections on which no answer is due.
     private var idle: [String: [NodeClient]] = [:]
 
     /// The nodes of the last status, for when the endpoint fails.
     private var others: [String] = []
 
+    /// How far the nodes' clocks are ahead of this machine's.
+    private var clockOffset: Int64 = 0
+
     init(_ access: NodeAccess) { self.access = access }
 
     var milliseconds: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
 
-    var wallMilliseconds: UInt64 { UInt64(Date().timeIntervalSince1970 * 1000) }
+    /// By the clocks of the nodes, which stamp the entries.
+    var wallMilliseconds: UInt64 { UInt64(clamping: Self.ownClock + clockOffset) }
+
+    private static var ownClock: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
+
+    /// A single wrong clock is outvoted. A node's clock counts as equal to this one if it has shown any time between `asked` and now.
+    private func takeClocks(of status: ClusterStatus, asked: Int64) {
+        let now: Int64 = Self.ownClock
+        let offsets: [Int64] = status.nodes.compactMap { $0.status?.clockMilliseconds }.map { Int64(clamping: $0) }.map {
+            $0 - min(max($0, asked), now)
+        }
+        clockOffset = (offsets + (offsets.count.isMultiple(of: 2) ? [0] : [])).sorted()[offsets.count / 2]
+    }
 
     func status() throws -> ClusterStatus {
+        let asked: Int64 = Self.ownClock
         let status: ClusterStatus
         do { status = try ClusterStatus.gather(from: access) } catch {
-            let found: ClusterStatus? = others.lazy.compactMap { [access] in try? ClusterStatus.gather(from: access.at($0)) }.first { _ in
-                true
+            let answers: some Sequence<(String, ClusterStatus)> = others.lazy.compactMap { [access] node in
+                (try? ClusterStatus.gather(from: access.at(node))).map { (node, $0) }
             }
-            guard let found else { throw error }
-            status = found
+            guard let (node, found) = answers.first(where: { _ in true }) else { throw error }
+            (access, status) = (access.at(node), found)
         }
+        takeClocks(of: status, asked: asked)
         others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
         return status
     }
@@ -46,7 +69,10 @@ final class ConnectedNodes: BackupSource {
     func report(_ line: String) { printNow(line) }
 
     func ask(_ node: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
-        let kept: NodeClient? = idle[node]?.popLast()
+        if let time = silentAt[node], milliseconds < time + Self.silenceMilliseconds {
+            return .failure(QueryError("it has not answered a moment ago"))
+        }
+        let (kept, began): (NodeClient?, Int64) = (idle[node]?.popLast(), milliseconds)
         do {
             let client: NodeClient = try kept ?? NodeClient(Address(client: node), access, replyBytesMax: Self.replyBytesMax)
             try client.request(["DECREE"] + words, timeoutSeconds: min(seconds, 30))
@@ -55,6 +81,7 @@ final class ConnectedNodes: BackupSource {
             idle[node, default: []].append(client)
             return result
         } catch let error as QueryError {
+            if !error.isAnswer, milliseconds > began + 1_000 { silentAt[node] = milliseconds }
             // The node may have closed an idle connection, and all requests of a backup can be repeated.
             return kept == nil || error.isSilence ? .failure(error) : try ask(node, words, seconds: seconds, meanwhile: meanwhile)
         }

@@ -16,8 +16,11 @@ package final class ContinuousBackup {
     /// Why the last attempt has failed, so that the same line does not come each second.
     private var obstacle: String?
     private var notedAt: UInt64 = 0
+    /// No other generation begins before this, unless the current one ends.
+    private var retriesAt: UInt64 = 0
 
     private static let notingMilliseconds: UInt64 = 10_000
+    private static let retryMilliseconds: UInt64 = 600_000
     /// A generation whose first round is not complete after so many is begun again.
     private static let firstRoundsMax: Int = 30
 
@@ -38,6 +41,8 @@ package final class ContinuousBackup {
             let lock: NodeLock = try NodeLock(directory: out)
             defer { lock.release() }
             try resume(status)
+            // They may be what has filled the disk.
+            try deleteOldGenerations()
             while true {
                 let next: Int64 = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
                 try step()
@@ -65,9 +70,12 @@ package final class ContinuousBackup {
     private func step() throws {
         do {
             try advance()
-            let isDue: Bool =
-                current.map { source.wallMilliseconds >= $0.manifest.since + keptMilliseconds && progress == .current } ?? true
-            if isDue { try beginGeneration() }
+            if let current {
+                let due: UInt64 = max(current.manifest.since + keptMilliseconds, retriesAt)
+                if source.wallMilliseconds >= due, progress == .current { try rollOver() }
+            } else {
+                try beginGeneration()
+            }
             guard let current, progress == .current else { return }
             report(nil)
             guard current.manifest.until >= notedAt + Self.notingMilliseconds else { return }
@@ -97,6 +105,16 @@ package final class ContinuousBackup {
         guard new != obstacle else { return }
         printNow(new.map { "waits: \($0)" } ?? "is current again")
         obstacle = new
+    }
+
+    /// A disk without room for two generations still has room for the log of one.
+    private func rollOver() throws {
+        do { try beginGeneration() } catch let error where (error as? ExitFailure)?.isUnavailable != true {
+            try deleteOldGenerations()
+            guard let current else { throw error }
+            printNow("\(current.directory) goes on, since no other generation can begin: \(error)")
+            retriesAt = source.wallMilliseconds + Self.retryMilliseconds
+        }
     }
 
     /// The former generation goes on until the new one has begun, so that no instant lies between them.

@@ -19,6 +19,9 @@ package final class LogFollower {
     /// `followed` shards is that of another cluster.
     package typealias Describe = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
 
+    /// A stamp that is further ahead of the nodes' clocks says nothing of its entry.
+    package static let skewMillisecondsMax: UInt64 = 1_000
+
     package let directory: String
     /// As of the last round. It is on disk once `since` is set.
     package private(set) var manifest: FollowManifest
@@ -102,13 +105,24 @@ package final class LogFollower {
                 if progress == .current, logs[shard.name] != nil { progress = .waiting("no replica of \(shard.name) answers") }
                 continue
             }
-            (manifest.shards[index].genesis, manifest.shards[index].end) = (genesis, log.last.rawValue)
+            manifest.shards[index].genesis = genesis
+            try count(log, at: index)
         }
         if progress == .current {
-            (manifest.since, manifest.until) = (manifest.since == 0 ? began : manifest.since, max(began, manifest.until))
+            if manifest.since == 0 { manifest.since = began }
+            manifest.until = max(began, manifest.since)
         }
         if manifest.since > 0 { try manifest.write(in: directory, medium.fileSystem) }
         return progress
+    }
+
+    /// Lets the entries count that have been fetched since the last round.
+    private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
+        let first: Slot = Slot(manifest.shards[index].end).next
+        if first <= log.last, try log.entry(at: log.last)?.stamp.rawValue ?? 0 > source.wallMilliseconds + Self.skewMillisecondsMax {
+            try log.add(EntryTimes.Correction(slots: first...log.last, time: manifest.until))
+        }
+        manifest.shards[index].end = log.last.rawValue
     }
 
     private func fetch(_ download: LogDownload) throws -> Progress {
@@ -131,7 +145,7 @@ package final class LogFollower {
                 let table: BackupTable = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), medium: medium)
                 let steps: MoveLog = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.transfers())
                 isEmptied = isEmptied || steps.hasMerged
-                if isEmptied { manifest.shards[index].end = log.last.rawValue }
+                if isEmptied { try count(log, at: index) }
             }
             guard isEmptied else { return shard.name }
             manifest.removed.append(shard.name)

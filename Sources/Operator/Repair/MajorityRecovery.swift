@@ -22,10 +22,13 @@ package struct MajorityRecovery {
         let survivor: StatusDocument
         do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
         (self.access, self.survivor, others) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })
-        guard !ClusterDiagnosis(status).withoutMajority.isEmpty else {
-            throw .configuration("every shard has a majority, as far as decree status shows: a single lost node needs decree replace")
-        }
         let manual: String = "see \"A lost majority\" in docs/running.md"
+        guard !ClusterDiagnosis(status).withoutMajority.isEmpty else {
+            let leaderless: String? = status.shardNames.first { status.leader(of: $0) == nil }
+            throw .configuration(
+                "every shard has a majority, as far as decree status shows: "
+                    + (leaderless.map { "if \($0) stays without a leader, \(manual)" } ?? "a single lost node needs decree replace"))
+        }
         let voting: [String] = status.nodes.filter { $0.status?.shards.contains { ["leader", "follower"].contains($0.role) } ?? false }.map(
             \.name)
         if let other = voting.first(where: { $0 != survivor.node }) {
@@ -83,7 +86,7 @@ package struct MajorityRecovery {
         while true {
             do throws(QueryError) { return (try ask("REPORT").text ?? "").split(separator: "\n").map(String.init) } catch {
                 if error.isAnswer, !error.description.hasPrefix("BUSY") {
-                    throw .configuration("\(survivor.node) has not recovered: \(error.reason)")
+                    throw .configuration("\(survivor.node) reports no recovery: \(error.reason)")
                 }
             }
             progress.print("waits for \(survivor.node); it goes on without this command, and its log has the result")

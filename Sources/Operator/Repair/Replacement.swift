@@ -63,6 +63,8 @@ package struct Replacement {
         case votes
         /// This directory belonged to a voter, and has lost its promises. It can't become a member again.
         case hasForgotten
+        /// The node has started with a file that places the shard elsewhere, and has made no replica of it.
+        case needsReplica(isWitness: Bool)
         /// The leader has to be asked for the replacement.
         case ask(leader: String)
         /// The node is a learner. It has applied `applied` of the chosen slots.
@@ -74,8 +76,8 @@ package struct Replacement {
     }
 
     private func shards(of status: ClusterStatus) -> [String] {
-        let shards = status.nodes.first { $0.name == node }?.status?.shards.filter(\.hasReplica).map(\.name) ?? []
-        return shards.filter { status.isMember(node, $0) }
+        let shards: [StatusDocument.Shard] = status.nodes.first { $0.name == node }?.status?.shards ?? []
+        return shards.filter { status.isMember(node, $0.name) && ($0.hasReplica || status.leader(of: $0.name) != nil) }.map(\.name)
     }
 
     private func step(_ shard: String, in status: ClusterStatus) -> Step { Self.step(of: node, shard, in: status) }
@@ -84,7 +86,9 @@ package struct Replacement {
         guard let own = status.replica(of: shard, on: node), let leader = status.leader(of: shard),
             let view = status.replica(of: shard, on: leader)
         else { return .noLeader }
-        guard let member = view.members?.first(where: { $0.node == node }), member.incarnation == own.incarnation else {
+        let member: StatusDocument.GroupMember? = view.members?.first { $0.node == node }
+        guard own.hasReplica else { return .needsReplica(isWitness: member?.isWitness ?? false) }
+        guard let member, member.incarnation == own.incarnation else {
             return .ask(leader: leader)
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }
@@ -100,6 +104,13 @@ package struct Replacement {
         case .noLeader: progress.report("has no leader at the moment", of: shard)
         case .catchesUp(let applied, let chosen):
             progress.report("\(node) is a learner, catching up: \(applied) of \(chosen) slots", of: shard)
+        case .needsReplica(let isWitness):
+            do throws(QueryError) {
+                _ = try status.ask(node, ["REPLICA", isWitness ? "WITNESS" : "ADD", shard], access)
+                progress.report("\(node) makes an empty replica", of: shard)
+            } catch {
+                progress.report("\(node): \(error)", of: shard)
+            }
         case .ask(let leader):
             do throws(QueryError) {
                 _ = try status.ask(leader, ["REPLACE", shard, node], access, seconds: 2)

@@ -35,8 +35,9 @@ package struct FollowedGeneration {
             guard let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 }) else {
                 return false
             }
-            return try FollowManifest.log(of: shard, in: directory, .operatingSystem()).entry(at: slot)?.stamp.rawValue ?? 0
-                >= manifest.since
+            let log: BackupLog = FollowManifest.log(of: shard, in: directory, .operatingSystem())
+            guard let entry = try log.entry(at: slot) else { return false }
+            return try log.times().of(SlottedEntry(slot: slot, entry: entry)) >= manifest.since
         }
     }
 
@@ -64,7 +65,8 @@ package struct FollowedGeneration {
                 try medium.fileSystem.delete(table.path)
                 try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
             }
-            all.append(try LoggedShard(name: shard.name, table: table, log: FollowManifest.log(of: shard, in: directory, medium)))
+            let log: BackupLog = FollowManifest.log(of: shard, in: directory, medium)
+            all.append(try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since))
         }
         return all
     }

@@ -11,18 +11,22 @@ package struct LoggedShard {
     let log: BackupLog
     /// The last entry that the table has.
     let start: Slot
-    let stamp: Stamp
+    /// The table has no entry of a later time, in milliseconds since 1970.
+    let time: UInt64
+    let times: EntryTimes
 
-    init(name: String, table: BackupTable, log: BackupLog) throws(StorageError) {
-        (self.name, self.table, self.log) = (name, table, log)
-        (start, stamp, _) = try table.position()
+    /// `takenBy` is a time at which the table is known to have existed.
+    init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max) throws(StorageError) {
+        (self.name, self.table, self.log, times) = (name, table, log, try log.times())
+        let (slot, stamp, _) = try table.position()
+        (start, time) = (slot, min(stamp.rawValue, takenBy))
     }
 }
 
 /// How far a restore applies the logs.
 package enum RestorePoint: Hashable, Sendable {
     case end
-    /// By the clocks of the leaders, in milliseconds since 1970.
+    /// By the clocks of the nodes, in milliseconds since 1970.
     case until(UInt64)
     /// The shard may be left out if there is only one.
     case before(shard: String?, Slot)
@@ -43,7 +47,7 @@ package enum RestorePoint: Hashable, Sendable {
             guard slot > named.start, let entry = try named.log.entry(at: slot) else {
                 throw ExitFailure.configuration("\(named.name) reaches only the slots behind \(named.start), up to \(named.log.last)")
             }
-            let time: UInt64 = entry.stamp.rawValue
+            let time: UInt64 = named.times.of(SlottedEntry(slot: slot, entry: entry))
             return try shards.map { shard in
                 if let own = entry.flush,
                     let flush = try Self.flush(in: shard, like: own, near: time, at: shard.name == named.name ? slot : nil)
@@ -58,14 +62,14 @@ package enum RestorePoint: Hashable, Sendable {
 
     private static func tooEarly(_ shard: LoggedShard) -> ExitFailure {
         .configuration(
-            "\(shard.name) reaches back only to \(TimeText.of(shard.stamp.rawValue)), slot \(shard.start): no older table has a log")
+            "\(shard.name) reaches back only to \(TimeText.of(shard.time)), slot \(shard.start): no older table has a log")
     }
 
     private static func end(of shard: LoggedShard, at time: UInt64) throws -> Slot {
-        guard shard.stamp.rawValue <= time else { throw tooEarly(shard) }
+        guard shard.time <= time else { throw tooEarly(shard) }
         var end: Slot = shard.start
         try shard.log.forEachPage(after: shard.start, through: shard.log.last) { entries in
-            for row in entries where row.slot == end.next && row.entry.stamp.rawValue <= time { end = row.slot }
+            for row in entries where row.slot == end.next && shard.times.of(row) <= time { end = row.slot }
         }
         return end
     }
@@ -83,7 +87,7 @@ package enum RestorePoint: Hashable, Sendable {
         var found: [(slot: Slot, distance: UInt64, id: CommandID)] = []
         try shard.log.forEachPage(through: shard.log.last) { entries in
             for row in entries {
-                let distance: UInt64 = max(row.entry.stamp.rawValue, time) - min(row.entry.stamp.rawValue, time)
+                let distance: UInt64 = max(shard.times.of(row), time) - min(shard.times.of(row), time)
                 guard let command = row.entry.flush, isPart(command, distance) else { continue }
                 found.append((row.slot, distance, CommandID(session: command.session, sequence: command.sequence)))
             }

@@ -123,16 +123,25 @@ package struct RestoreSource {
         case .nodes(let paths):
             let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster)
             defer { withExtendedLifetime(nodes) {} }
-            return try rewind(try nodes.shards { Self.scratchPath($0, in: directory) }, of: nodes.cluster, named: nodes.name)
+            return try rewind(
+                try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }, of: nodes.cluster, named: nodes.name)
         }
     }
 
     private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
-        let time: UInt64 = (try shard.log.entry(at: cut)?.stamp ?? shard.stamp).rawValue
+        let time: UInt64 = max(shard.time, try shard.log.entry(at: cut).map { shard.times.of(SlottedEntry(slot: cut, entry: $0)) } ?? 0)
         report("\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut), of \(TimeText.of(time))"))
+        if point != .end, let correction = shard.times.correction(of: cut) {
+            report("\(shard.name): a leader's clock was ahead, so the slots from \(correction.slots.lowerBound) on may be later than that")
+        } else if point != .end, let next = try shard.log.entry(at: cut.next),
+            shard.times.of(SlottedEntry(slot: cut.next, entry: next)) > UInt64(Date().timeIntervalSince1970 * 1000)
+                + LogFollower.skewMillisecondsMax
+        {
+            report("\(shard.name): WRITES MAY BE MISSING: a leader's clock was ahead, and slot \(cut.next) is of the future; use --before")
+        }
         var flush: Slot?
         try shard.log.forEachPage(after: shard.start, through: cut) { entries in
-            flush = entries.last { $0.entry.stamp.rawValue + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
+            flush = entries.last { shard.times.of($0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
         }
         if let flush { report("\(shard.name): that includes a flush; --before \(shard.name):\(flush) would leave it out") }
     }

@@ -30,7 +30,12 @@ struct StoppedNodes {
                 "the directories have the shard \(unknown), which the cluster does not have: name the file that they ran with")
         }
         replicas = try cluster.shards.compactMap { shard in
-            let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name }
+            let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.genesis.isEmpty }
+            if let other = own.first(where: { $0.genesis != own[0].genesis }) {
+                throw ExitFailure.configuration(
+                    "\(own[0].owner.nodeName) and \(other.owner.nodeName) have two histories of \(shard.name), since one was restored or recovered: restore each by itself"
+                )
+            }
             if let best = own.filter(\.hasKeys).max(by: { $0.chosenUpTo < $1.chosenUpTo }) {
                 return (best, own.filter { $0.tablePath != best.tablePath })
             }
@@ -44,13 +49,15 @@ struct StoppedNodes {
     }
 
     /// Each table is a copy at its `path`, and its log lies beside it.
-    func shards(path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+    func shards(report: (String) -> Void, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
         try replicas.map { (replica, others) throws(StorageError) in
             let name: String = replica.owner.shardName
             let table: BackupTable = BackupTable(path: path(name), medium: .operatingSystem())
-            return try LoggedShard(
-                name: name, table: table,
-                log: try replica.copy(to: table, logPath: path(name) + "-log", with: others, medium: .operatingSystem()))
+            let log: BackupLog = try replica.copy(to: table, logPath: path(name) + "-log", with: others, medium: .operatingSystem())
+            if case let chosen = others.map(\.chosenUpTo).reduce(replica.chosenUpTo, max), chosen > log.last {
+                report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(log.last.next), and \(chosen) slots were chosen")
+            }
+            return try LoggedShard(name: name, table: table, log: log)
         }
     }
 }

@@ -59,7 +59,7 @@ struct SimulatedBackup: BackupSource {
     // MARK: BackupSource
 
     var milliseconds: Int64 { program.now.nanoseconds / 1_000_000 }
-    var wallMilliseconds: UInt64 { UInt64(milliseconds) + 1 }
+    var wallMilliseconds: UInt64 { UInt64(SimulatedNode.firstWallMilliseconds + milliseconds) }
 
     func status() throws -> ClusterStatus {
         try ClusterStatus.gather(map) { node, _ in

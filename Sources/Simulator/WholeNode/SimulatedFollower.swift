@@ -55,12 +55,16 @@ struct SimulatedFollower {
         var follower: LogFollower = try make(nil)
         try follower.copySnapshots(askingFirst: program.random.pick(map.nodes).client.description) {}
         var complete: [Slot]?
-        rounds: while !applying.isFinished {
+        // A time at which a round was over, and what had been applied before it.
+        var rounds: [(time: UInt64, applied: [Slot])] = []
+        following: while !applying.isFinished {
             let before: [Slot] = simulation.chosen.map(\.lastSlot)
             switch try follower.round() {
-            case .current: complete = before
+            case .current:
+                complete = before
+                rounds.append((source.wallMilliseconds, before))
             case .waiting: break
-            case .broken: break rounds
+            case .broken: break following
             }
             try program.sleep(milliseconds: 20...400)
             // A follower that is killed goes on from its last manifest.
@@ -69,8 +73,15 @@ struct SimulatedFollower {
         guard let complete, !program.run.isRestored else { return }
         // The last entries of a removed shard change no key.
         let removed: [Int] = known.removedShards.map { simulation.ordinal(of: $0.id) }
-        let needed: [Slot] = complete.enumerated().map { removed.contains($0) ? .none : $1 }
-        try check(follower.manifest, of: known, at: .end, chosenBefore: needed, medium)
+        func needed(_ applied: [Slot]) -> [Slot] { applied.enumerated().map { removed.contains($0) ? .none : $1 } }
+        try check(follower.manifest, of: known, at: .end, chosenBefore: needed(complete), medium)
+        for (time, applied) in rounds.suffix(1) + rounds.prefix(1) {
+            let point: RestorePoint = .until(time + LogFollower.skewMillisecondsMax)
+            for (name, end) in try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium) {
+                let least: Slot = needed(applied)[simulation.ordinal(of: ShardID(name: name))]
+                try program.expect(end >= least, "instants: \(point) ends \(name) at \(end), and \(least) was applied before")
+            }
+        }
         for point in instants(of: follower.manifest) {
             try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium)
         }
@@ -117,9 +128,10 @@ struct SimulatedFollower {
         simulation.count("instant before a flush")
     }
 
-    private func check(
+    /// Returns the last slot that the point allows in each shard.
+    @discardableResult private func check(
         _ manifest: FollowManifest, of cluster: ClusterDescription, at point: RestorePoint, chosenBefore: [Slot], _ medium: StorageMedium
-    ) throws {
+    ) throws -> [(key: String, value: Slot)] {
         func path(_ shard: String) -> String { "\(Self.directory)/\(shard).instant" }
         let rewind: Rewind
         do {
@@ -127,19 +139,20 @@ struct SimulatedFollower {
                 try FollowedGeneration(manifest, in: Self.directory).shards(medium: medium, path: path), of: cluster, to: point)
         } catch let error as ExitFailure where point != .end && error.description.contains(/reaches back only|name a later instant/) {
             // The instant lies among the snapshots.
-            return
+            return []
         }
         let copies: [BackupCheck.Copy] = rewind.cut.sorted { $0.key < $1.key }.map {
             BackupCheck.Copy(name: $0, cut: Slot($1), added: rewind.added[$0] ?? [])
         }
         let check: BackupCheck = BackupCheck(simulation, copies, chosenBefore: chosenBefore)
         try program.sleep { check.hasLogs || program.run.isRestored }
-        guard !program.run.isRestored else { return }
+        guard !program.run.isRestored else { return [] }
         try checkEnds(rewind, of: manifest, at: point)
         try program.expect(rewind.isWhole, "instants: \(point) has half a transaction")
         if let problem = try check.problem(medium, path: path) ?? check.problem(ofKeys: rewind.keys.ranges, of: cluster) {
             try program.fail("instants: \(point): \(problem)")
         }
         simulation.count("instant restored")
+        return rewind.ends.sorted { $0.key < $1.key }
     }
 }

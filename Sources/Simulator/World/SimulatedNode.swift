@@ -42,6 +42,7 @@ final class SimulatedNode {
     let clock: NodeClock
     /// The error of the wall clock, in milliseconds.
     var stampSkew: Int64
+    static let firstWallMilliseconds: Int64 = 1_800_000_000_000
     static let usualLedgerDelay: ClosedRange<Int64> = 100...2_000
     static let usualTableDelay: ClosedRange<Int64> = 20...600
     /// In microseconds, like `tableDelay`.
@@ -74,7 +75,7 @@ final class SimulatedNode {
     var uptime: NIODeadline { .uptimeNanoseconds(UInt64(clock.local(simulation.now).nanoseconds)) }
 
     /// The wall clock. It runs at the same rate as the machine's monotonic clock.
-    var wallClockMicroseconds: UInt64 { UInt64((1_800_000_000_000 + stampSkew) * 1000 + clock.total(at: simulation.now) / 1000) }
+    var wallClockMicroseconds: UInt64 { UInt64((Self.firstWallMilliseconds + stampSkew) * 1000 + clock.total(at: simulation.now) / 1000) }
 
     /// The bytes that all databases have written to their write-ahead logs.
     var bytesWrittenToLogs: Int { disk.counters.writeAheadLog.bytesWritten }

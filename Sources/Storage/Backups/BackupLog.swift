@@ -53,6 +53,33 @@ package final class BackupLog {
         last = end.slot
     }
 
+    /// It replaces those that begin at the same slot or later.
+    package func add(_ correction: EntryTimes.Correction) throws(StorageError) {
+        let connection: Connection = try connect()
+        let (first, last): (UInt64, UInt64) = (correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue)
+        try stored(path) { () throws(SQLiteError) in
+            try connection.execute(
+                """
+                PRAGMA synchronous = FULL; BEGIN;
+                CREATE TABLE IF NOT EXISTS corrected_times (first_slot INTEGER PRIMARY KEY, last_slot INTEGER NOT NULL, time INTEGER NOT NULL);
+                DELETE FROM corrected_times WHERE first_slot >= \(first);
+                INSERT INTO corrected_times VALUES (\(first), \(last), \(correction.time)); COMMIT
+                """)
+        }
+    }
+
+    package func times() throws(StorageError) -> EntryTimes {
+        guard try medium.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
+        let connection: Connection = try connect()
+        return try stored(path) { () throws(SQLiteError) in
+            guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: []) }
+            return EntryTimes(
+                corrections: try connection.rows("SELECT first_slot, last_slot, time FROM corrected_times ORDER BY first_slot") {
+                    EntryTimes.Correction(slots: Slot($0.unsigned(0))...Slot(max($0.unsigned(0), $0.unsigned(1))), time: $0.unsigned(2))
+                })
+        }
+    }
+
     /// Passes the entries behind `first` and up to `end` to `body`, in their order.
     package func forEachPage(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
         throws(StorageError)

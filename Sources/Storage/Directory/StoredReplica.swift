@@ -8,6 +8,8 @@ package struct StoredReplica: Sendable {
     package let chosenUpTo: Slot
     /// False for a witness, and for a replica that has never been part of its group.
     package let hasKeys: Bool
+    /// The first members of its group. A restore or a recovery makes another group. Empty if it has never been part of one.
+    package let genesis: [Configuration.Member]
     private let directory: String
     private let compactedUpTo: Slot
 
@@ -15,14 +17,17 @@ package struct StoredReplica: Sendable {
 
     package init(directory: String) throws(StorageError) {
         let path: String = ReplicaDirectory.ledgerPath(directory)
-        let found: (Identity, Acceptor)?? = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
+        let found: (Identity, Acceptor, [Configuration.Member])?? = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
             guard let identity = try Identity.read(connection, path), let acceptor = try Acceptor.read(connection, path) else { return nil }
-            return (identity, acceptor)
+            return (identity, acceptor, try Members.genesis(connection, path))
         }
-        guard let found, let (identity, acceptor) = found else { throw StorageError(.other, "there is no replica in \(directory)") }
+        guard let found, let (identity, acceptor, members) = found else {
+            throw StorageError(.other, "there is no replica in \(directory)")
+        }
         (self.directory, owner, chosenUpTo, compactedUpTo) = (directory, identity.owner, acceptor.chosenUpTo, acceptor.compactedUpTo)
         tablePath = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
-        hasKeys = !identity.replica.incarnation.isWitness && (acceptor.stage == .bootstrapped || acceptor.chosenUpTo > .none)
+        let hasJoined: Bool = acceptor.stage == .bootstrapped || acceptor.chosenUpTo > .none
+        (hasKeys, genesis) = (hasJoined && !identity.replica.incarnation.isWitness, hasJoined ? members : [])
     }
 
     private var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }

@@ -43,6 +43,12 @@ struct NodeStatus: Decodable {
         var epoch: Int
     }
 
+    struct Transport: Decodable {
+        var reconnects: Int
+    }
+
+    var transport: Transport
+    var uptimeSeconds: Int
     var map: Map?
     var node: String
     var version: String
