@@ -52,6 +52,9 @@ extension ClusterDescription {
             return
                 "the nodes know the keys of \(old.name) as '\(old.text)': first write '\(new.text)' into each node's file, and start them all again"
         }
+        if let name = added.map(\.name).first(where: originals.map(\.name).contains) {
+            return "the node's own file lacks the line added: with \(name): write it there, and start the node with an empty directory"
+        }
         let changed = ranges.first { !former.contains($0) } ?? former.first { !ranges.contains($0) } ?? ""
         return
             "it gives keys to other shards than before (\(changed)): a new shard says with from: where its keys come from, unless no shard has them, and a merged one with into: where they go"

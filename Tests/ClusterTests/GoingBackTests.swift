@@ -103,7 +103,8 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aRestoreThatLacksAPartOfAnAddedShardIsRefused() async throws {
+    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func aRestoreThatLacksAPartOfAnAddedShardIsRefused() async throws {
         let first = "  a: { keys: \"..m\", nodes: [dc1] }\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: first)) { cluster in
             try cluster.startAll()
@@ -119,6 +120,37 @@ extension ClusterTests {
             cluster.expect(
                 try cluster.succeed("sql", cluster.directory + "/saved", "SELECT key FROM keys WHERE key > 'm'") == "n\nz\n",
                 "keys are missing")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func keysThatHaveMovedComeFromTheirNewShardIfTheFormerOneLags() async throws {
+        let settings = "limits: { log-slots: 1000 }"
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: settings)) {
+            cluster in
+            let (node, former) = (cluster.nodes[0], cluster.directory + "/former")
+            try cluster.startAll()
+            cluster.insist("MSET", "k", "old", "n", "old")
+            cluster.kill([node])
+            try FileManager.default.copyItem(atPath: cluster.data(of: node) + "/a", toPath: former)
+            try cluster.start(node)
+            cluster.insist("GET", "k")
+            try cluster.apply(shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\", from: a }", settings: settings)
+            cluster.insist("SET", "n", "new")
+            // Without its first slots, the new shard can't go back to before the split.
+            let ledger = cluster.data(of: node) + "/b/ledger.sqlite"
+            let isCompacted = Deadline(120).wait {
+                for _ in 0..<200 { cluster.insist("INCR", "z") }
+                return (try? Program.run(["sqlite3", ledger, "SELECT min(slot) > 100 FROM log"]))?.output == "1\n"
+            }
+            cluster.expect(isCompacted, "the log is not compacted")
+            cluster.kill([node])
+            try FileManager.default.removeItem(atPath: cluster.data(of: node) + "/a")
+            try FileManager.default.moveItem(atPath: former, toPath: cluster.data(of: node) + "/a")
+            let said = try cluster.succeed("restore", "--from", cluster.data(of: node), "--config", cluster.configuration, "--out", former)
+            cluster.expect(said.contains("a: its log ends before keys have left it"), said)
+            let rows = try cluster.succeed("sql", former, "SELECT key, value FROM strings WHERE key IN ('k', 'n') ORDER BY key")
+            cluster.expect(rows == "k|old\nn|new\n", rows)
         }
     }
 
@@ -138,6 +170,33 @@ extension ClusterTests {
             try cluster.restoreAll(["--from", out])
             let restoredAt = Date().timeIntervalSince1970
             cluster.expect(Deadline(60).wait { followedUntil(out) > restoredAt }, "the follower waits for the former shards")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func shardsWithoutKeysHoldUpNeitherAFollowerNorARecovery() async throws {
+        let first = "  a: { keys: \"..g\", nodes: [dc2, dc3] }\n  b: { keys: \"g..m\" }"
+        try await withCluster(try Cluster(shards: first)) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "h", "2")
+            let merged = "  a: { keys: \"..g\", nodes: [dc2, dc3], into: b }\n  b: { keys: \"..m\" }"
+            try cluster.apply(shards: merged)
+            let (out, next) = (cluster.directory + "/followed", cluster.directory + "/next.yaml")
+            let endpoint = ["--endpoint", "\(cluster.nodes[0].client)"]
+            // A node that is never started keeps the new shard waiting.
+            try cluster.writeConfiguration(shards: merged + "\n  c: { keys: \"m..\", nodes: [dc1, dc2, dc4] }", to: next)
+            let absent = FreePorts.pick(2).map { "127.0.0.1:\($0)" }
+            let line = "  dc4: { datacenter: D4, peer: \(absent[0]), client: \(absent[1]) }\nshards:"
+            try String(contentsOfFile: next, encoding: .utf8).replacing("shards:", with: line).write(
+                toFile: next, atomically: true, encoding: .utf8)
+            try cluster.decree(["apply", "--config", next, "--wait", "3"], endsWith: 69)
+            let follower = try ChildProcess(
+                [DecreeExecutable.path, "backup", "--follow", "--out", out] + endpoint, standardError: out + ".log")
+            defer { _ = follower.killAndWait() }
+            cluster.expect(Deadline(60).wait { followedUntil(out) > 0 }, "the follower waits for c")
+            cluster.kill(Array(cluster.nodes.suffix(2)))
+            cluster.expect(Deadline(30).wait { cluster.status(cluster.nodes[0])?.shard("b")?.leader == nil }, "a leader")
+            try cluster.decree(["recover", "--lost", "dc2,dc3,dc4"] + endpoint)
+            cluster.expect(cluster.insist("MGET", "a", "h", "n").items.map(\.text) == ["1", "2", nil], "keys are missing")
         }
     }
 
@@ -194,6 +253,8 @@ extension ClusterTests {
                 return run?.output.contains("dc1 on one side, and dc2 on the other, are two clusters") == true
             }
             cluster.expect(isNamed, "decree status does not name the cause")
+            let backup = ["backup", "--endpoint", "\(lost[0].client)", "--out", cluster.directory + "/mixed"]
+            cluster.expect(try cluster.decree(backup, endsWith: 69).contains("are of two clusters"), "a backup takes either")
             cluster.expect(Deadline(30).wait { cluster.status(lost[1])?.uptimeSeconds ?? 0 >= 2 }, "dc2 does not answer")
             let refused = try #require(cluster.status(lost[1]))
             cluster.expect(refused.transport.reconnects < 50 * refused.uptimeSeconds, "they dial each other without a pause")

@@ -67,8 +67,7 @@ package struct ClusterDiagnosis {
         let all: [(node: Int, replica: StatusDocument.Shard)] = row.nodes.enumerated().compactMap { index, node in
             node.status?.shards.first.flatMap { $0.hasReplica ? (index, $0) : nil }
         }
-        let histories: [[String]] = Dictionary(grouping: all.filter { $0.replica.genesis != nil }, by: \.replica.genesis).values
-            .map { $0.map { row.nodes[$0.node].name } }.sorted { $0[0] < $1[0] }
+        let histories: [[String]] = row.histories(of: name)
         guard histories.count < 2 else {
             hasTwoHistories = true
             return note(.twoHistories(nodes: histories))
@@ -250,7 +249,9 @@ package struct ClusterDiagnosis {
             findings.append(
                 ClusterFinding(
                     weight: .warning, text: "Not everything passes between \(Self.name(of: node)) and its peer: \(way).",
-                    advice: "Open the peer port between them, for UDP and TCP, in both directions."))
+                    advice: peer.path == "down" && document.transport.dropped["foreignCluster", default: 0] > 0
+                        ? "They may have other shards in their files. A new node needs those of DECREE CONFIG, with its line added:, or --join."
+                        : "Open the peer port between them, for UDP and TCP, in both directions."))
         }
         return findings
     }

@@ -63,6 +63,14 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
 
     private func round(_ node: String, _ shard: String) -> UInt64 { replica(of: shard, on: node)?.promised.round ?? 0 }
 
+    /// The nodes whose replicas are of the same group, for each group of this name. A restore or a recovery makes another one.
+    package func histories(of shard: String) -> [[String]] {
+        let known: [(node: String, genesis: String)] = nodes.compactMap { node in
+            replica(of: shard, on: node.name)?.genesis.map { (node.name, $0) }
+        }
+        return Dictionary(grouping: known, by: \.genesis).values.map { $0.map(\.node) }.sorted { $0[0] < $1[0] }
+    }
+
     package func answers(_ node: String) -> Bool { nodes.contains { $0.name == node && $0.status != nil } }
 
     /// The highest slot that any replica of the shard knows to be chosen.

@@ -163,6 +163,7 @@ struct MapChange {
         guard status.nodes.contains(where: { $0.status != nil }) else {
             throw .unavailable("no node of \(path) answers: \(status.nodes.first?.error ?? "it names none")")
         }
+        try status.requireOneHistory()
         for node in status.nodes {
             guard let document = node.status else { continue }
             guard document.cluster == status.cluster else {

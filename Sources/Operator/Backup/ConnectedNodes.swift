@@ -53,6 +53,7 @@ final class ConnectedNodes: BackupSource {
             guard let (node, found) = answers.first(where: { _ in true }) else { throw error }
             (access, status) = (access.at(node), found)
         }
+        try status.requireOneHistory()
         takeClocks(of: status, asked: asked)
         others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
         return status

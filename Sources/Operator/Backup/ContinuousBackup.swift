@@ -64,6 +64,7 @@ package final class ContinuousBackup {
                 "\(out) follows cluster \(manifest.cluster), and this is \(status.cluster): name another directory")
         }
         current = follower(manifest, in: directory, status)
+        guard !endIfDamaged() else { return }
         printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
     }
 
@@ -79,6 +80,7 @@ package final class ContinuousBackup {
             guard let current, progress == .current else { return }
             report(nil)
             guard current.manifest.until >= notedAt + Self.notingMilliseconds else { return }
+            guard !endIfDamaged() else { return }
             notedAt = current.manifest.until
             source.noteBackup(until: notedAt, in: current.status)
             try deleteOldGenerations()
@@ -101,6 +103,13 @@ package final class ContinuousBackup {
         }
     }
 
+    private func endIfDamaged() -> Bool {
+        guard let follower = current, let damage = follower.damage() else { return false }
+        printNow("\(follower.directory) can't be restored, and another generation begins: \(damage)")
+        current = nil
+        return true
+    }
+
     private func report(_ new: String?) {
         guard new != obstacle else { return }
         printNow(new.map { "waits: \($0)" } ?? "is current again")
@@ -121,7 +130,7 @@ package final class ContinuousBackup {
     private func beginGeneration() throws {
         try deleteOldGenerations()
         let status: ClusterStatus = try source.status()
-        if let shard = status.shardNames.first(where: { status.leader(of: $0) == nil }) {
+        if let shard = status.shardNames.first(where: { status.leader(of: $0) == nil && !status.hasNotBegun($0) }) {
             throw ExitFailure.unavailable("\(shard) has no leader")
         }
         let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"

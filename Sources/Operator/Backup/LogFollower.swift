@@ -53,6 +53,10 @@ package final class LogFollower {
             keptUpAt = source.milliseconds
         }
         for name in status.shardNames {
+            if status.hasNotBegun(name), cluster.shards.contains(where: { $0.name == name && ($0.source != nil || $0.isAdded) }) {
+                add(name)
+                continue
+            }
             var shard: FollowManifest.Shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
             let path: String = FollowManifest.tablePath(of: name, in: directory)
             let snapshot: SnapshotDownload = try SnapshotDownload.copy(
@@ -67,6 +71,35 @@ package final class LogFollower {
         }
     }
 
+    /// A shard that is followed from its first slot.
+    private func add(_ name: String) {
+        manifest.shards.append(FollowManifest.Shard(name: name))
+        follow(FollowManifest.Shard(name: name), at: nil)
+    }
+
+    /// It has acknowledged nothing, so it holds no other shard back.
+    private func isWaitingToBegin(_ shard: FollowManifest.Shard) -> Bool {
+        shard.genesis == nil && shard.end == 0 && status.hasNotBegun(shard.name)
+    }
+
+    /// Why no restore could use the files, as far as their sizes and ends show.
+    func damage() -> String? {
+        for shard in manifest.shards {
+            let (table, log): (String, BackupLog) = (
+                FollowManifest.tablePath(of: shard.name, in: directory), FollowManifest.log(of: shard, in: directory, medium)
+            )
+            do throws(StorageError) {
+                if shard.slot > 0, try medium.fileSystem.byteCount(of: table).map({ UInt64($0) }) != shard.bytes {
+                    return "\(table) is gone, or has another size"
+                }
+                for slot in [log.start.next, log.last] { _ = try log.entry(at: slot) }
+            } catch {
+                if error.kind != .busy { return "\(error)" }
+            }
+        }
+        return nil
+    }
+
     private func follow(_ shard: FollowManifest.Shard, at node: String?) {
         let hosts: [String] = status.hosts(of: shard.name)
         logs[shard.name] = LogDownload(
@@ -78,8 +111,9 @@ package final class LogFollower {
     package func round() throws -> Progress {
         let began: UInt64 = source.wallMilliseconds
         var progress: Progress = .current
+        let unborn: [String] = manifest.shards.filter(isWaitingToBegin).map(\.name)
         for name in logs.keys.sorted() {
-            guard let download = logs[name], status.shardNames.contains(name) else { continue }
+            guard let download = logs[name], status.shardNames.contains(name), !unborn.contains(name) else { continue }
             let own: Progress = try fetch(download)
             if case .broken = progress { continue }
             if own != .current { progress = own }
@@ -95,12 +129,10 @@ package final class LogFollower {
         guard cluster.hasLines(of: followed) else { return .broken("the cluster has been restored into other shards") }
         if let name = try acceptRemovals(of: cluster) { return .broken("\(name) was removed before its log had been fetched") }
         let new: [String] = status.shardNames.filter { logs[$0] == nil && !manifest.removed.contains($0) }
-        for name in new {
-            manifest.shards.append(FollowManifest.Shard(name: name))
-            follow(FollowManifest.Shard(name: name), at: nil)
-        }
+        new.forEach(add)
         guard new.isEmpty, logs.keys.allSatisfy(asked.contains) else { return .waiting("the shards have changed") }
-        for (index, shard) in manifest.shards.enumerated() {
+        for (index, shard) in manifest.shards.enumerated() where !isWaitingToBegin(shard) {
+            if progress == .current, unborn.contains(shard.name) { progress = .waiting("\(shard.name) may have begun") }
             guard let genesis = status.geneses(of: shard.name).first, let log = logs[shard.name]?.log else {
                 if progress == .current, logs[shard.name] != nil { progress = .waiting("no replica of \(shard.name) answers") }
                 continue
@@ -157,6 +189,12 @@ package final class LogFollower {
 
 extension ClusterStatus {
     fileprivate func geneses(of shard: String) -> [String] { replicas(of: shard).compactMap(\.replica.genesis) }
+
+    /// A replica that has not bootstrapped votes for nothing.
+    func hasNotBegun(_ shard: String) -> Bool {
+        let own: [StatusDocument.Shard] = replicas(of: shard).map(\.replica)
+        return own.allSatisfy { $0.genesis == nil } && 2 * own.count { $0.role == "unborn" } >= max(own.first?.nodes?.count ?? .max, 1)
+    }
 
     /// The leader comes first.
     fileprivate func hosts(of shard: String) -> [String] {

@@ -60,6 +60,16 @@ extension ClusterStatus {
         return status
     }
 
+    /// Otherwise a command would work on either cluster, as it happens.
+    func requireOneHistory() throws(ExitFailure) {
+        for (ordinal, shard) in shardNames.enumerated() {
+            guard case let sides = row(ordinal).histories(of: shard), sides.count > 1 else { continue }
+            throw .unavailable(
+                "\(sides[0][0]) and \(sides[1][0]) are of two clusters, since one was restored or recovered: stop the nodes that still have their former directories"
+            )
+        }
+    }
+
     /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
     func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> Reply {
         guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }

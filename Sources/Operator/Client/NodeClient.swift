@@ -182,6 +182,9 @@ final class NodeClient: Sendable {
             return "the node lets only certified clients in: name a certificate with --certificate; decree certificates --client makes one"
         case _ where ["ALERT_UNKNOWN_CA", "ALERT_CERTIFICATE_", "ALERT_DECRYPT_ERROR"].contains(where: { "\(error)".contains($0) }):
             return "the node refuses this client's certificate: it has expired, or is not from the cluster's authority"
+        case _ where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):
+            return
+                "no encrypted connection: the node's certificate has expired, or is not from this authority; decree check there says which"
         case is NIOSSLError, is BoringSSLError, is NIOSSLExtraError:
             return "no encrypted connection (\(error)): does the node use TLS, with a certificate of this authority for this address?"
         default: return "\(error)"

@@ -69,15 +69,16 @@ package struct SQLShell {
                 shards[index].path = "\(scratch)/\(index)"
                 try BackupTable(path: shards[index].path, medium: .operatingSystem()).copy(from: shard.path)
             }
+            let filters: [String] = try filters()
             let script: [String] =
-                shards.count <= Self.attachedMax ? try attaching() : try copying(Self.views.filter { !isKnown || words.contains($0) })
+                shards.count <= Self.attachedMax
+                ? attaching(filters) : copying(Self.views.filter { !isKnown || words.contains($0) }, filters)
             try OutputFile.write((script + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined(), to: "\(scratch)/views")
         }
         return try Self.spawn(["sqlite3", "-cmd", ".read '\(scratch)/views'", "\(scratch)/writes"] + arguments)
     }
 
-    private func attaching() throws(StorageError) -> [String] {
-        let filters: [String] = try shards.map(filter)
+    private func attaching(_ filters: [String]) -> [String] {
         // The names of schemas have no case, and two are taken.
         var taken: Set<String> = ["main", "temp"]
         let schemas: [String] = shards.enumerated().map { taken.insert($1.name.lowercased()).inserted ? $1.name : "\($1.name).\($0)" }
@@ -88,12 +89,11 @@ package struct SQLShell {
             }
     }
 
-    private func copying(_ views: [String]) throws(StorageError) -> [String] {
+    private func copying(_ views: [String], _ filters: [String]) -> [String] {
         var script: [String] = ["PRAGMA synchronous = OFF"]
         for (index, shard) in shards.enumerated() {
-            let filter: String = try filter(shard)
             let copies: [String] = views.map {
-                (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: shard, in: "one") + filter
+                (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: shard, in: "one") + filters[index]
             }
             script += [attach(shard, as: "one")] + copies + ["DETACH one"]
         }
@@ -115,11 +115,16 @@ package struct SQLShell {
     private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }
 
     /// While keys move, two tables have their rows.
-    private func filter(_ shard: Shard) throws(StorageError) -> String {
-        let transfers: KeyTransfers = try StoredKeys(backup: shard.path).transfers
+    private func filters() throws(StorageError) -> [String] {
+        var transfers: [String: KeyTransfers] = [:]
+        for shard in shards { transfers[shard.name] = try StoredKeys(backup: shard.path).transfers }
+        let holders: KeyHolders = KeyHolders(transfers)
+        return shards.map { Self.filter(transfers[$0.name] ?? KeyTransfers(), holding: holders.ranges[$0.name] ?? []) }
+    }
+
+    private static func filter(_ transfers: KeyTransfers, holding ranges: [KeyBounds]) -> String {
         guard transfers.all.contains(where: { !$0.hasArrived && $0.stage != .finished }) else { return "" }
         func blob(_ key: [UInt8]) -> String { "x'\(key.map { String(256 + Int($0), radix: 16).dropFirst() }.joined())'" }
-        let ranges: [KeyBounds] = transfers.servedRanges + transfers.all.filter { $0.stage == .handingOver }.map(\.keys)
         let conditions: [String] = ranges.map { range in
             "CAST(key AS BLOB) >= \(blob(range.lower))" + (range.upper.map { " AND CAST(key AS BLOB) < \(blob($0))" } ?? "")
         }

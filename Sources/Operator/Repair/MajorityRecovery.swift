@@ -34,7 +34,11 @@ package struct MajorityRecovery {
         if let other = voting.first(where: { $0 != survivor.node }) {
             throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
         }
+        // Whether these have keys shows only in the tables.
+        let cluster: ClusterDescription? = try? MapChange.cluster(of: survivor.node, status, access)
+        let moving: [String] = (cluster?.shards ?? []).filter { $0.source != nil || $0.target != nil }.map(\.name)
         let lacking: [String] = survivor.shards.filter { !$0.hasKeys || $0.role == "stranger" && $0.appliedUpTo == 0 }.map(\.name)
+            .filter { !moving.contains($0) }
         guard lacking.isEmpty else { throw .configuration("\(survivor.node) has no keys of \(NameList.text(lacking)): \(manual)") }
     }
 
@@ -62,7 +66,8 @@ package struct MajorityRecovery {
         }
         printNow(
             "\(survivor.node) serves all shards, with one replica each. Its former files are in its directory, under before-recovery.*")
-        printNow("to grow again, run decree apply with the former cluster file, and start \(NameList.text(others)) with empty directories")
+        printNow(
+            "to grow again, start \(NameList.text(others)) with empty directories, and then run decree apply with the former cluster file")
     }
 
     private var completeness: String {

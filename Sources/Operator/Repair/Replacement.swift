@@ -46,6 +46,7 @@ package struct Replacement {
     }
 
     private func check(_ status: ClusterStatus) throws(ExitFailure) {
+        try status.requireOneHistory()
         guard let answer = status.nodes.first(where: { $0.name == node }) else {
             let names = status.nodes.map(\.name).joined(separator: ", ")
             throw .configuration("there is no node '\(node)': the nodes are \(names)")

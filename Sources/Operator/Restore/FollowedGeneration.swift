@@ -14,7 +14,18 @@ package struct FollowedGeneration {
     static func find(_ point: RestorePoint, in path: String) throws -> FollowedGeneration? {
         let all: [FollowedGeneration] = try FollowManifest.all(in: path).map { FollowedGeneration($1, in: $0) }
         guard !all.isEmpty else { return nil }
-        if let found = try all.last(where: { try $0.reaches(point) }) { return found }
+        let reaching: [FollowedGeneration] = try all.filter { try $0.reaches(point) }
+        let flushing: [FollowedGeneration] = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
+        if case let candidates = flushing.isEmpty ? reaching : flushing, let newest = candidates.last {
+            // A restored cluster uses the same slots again.
+            if let other = try candidates.first(where: {
+                try $0.entry(at: point)?.row.entry.stamp != newest.entry(at: point)?.row.entry.stamp
+            }) {
+                throw ExitFailure.configuration(
+                    "\(other.directory) and \(newest.directory) have different entries at that slot: name one of them")
+            }
+            return newest
+        }
         var spans: [ClosedRange<UInt64>] = []
         for manifest in all.map(\.manifest) {
             let former: ClosedRange<UInt64>? = spans.last?.contains(manifest.since) == true ? spans.popLast() : nil
@@ -27,18 +38,21 @@ package struct FollowedGeneration {
         throw ExitFailure.configuration("\(path) does not reach \(TimeText.of(time)), only \(times)")
     }
 
-    private func reaches(_ point: RestorePoint) throws(StorageError) -> Bool {
+    private func reaches(_ point: RestorePoint) throws -> Bool {
         switch point {
         case .end: return true
         case .until(let time): return manifest.since...manifest.until ~= time
-        case .before(let name, let slot):
-            guard let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 }) else {
-                return false
-            }
-            let log: BackupLog = FollowManifest.log(of: shard, in: directory, .operatingSystem())
-            guard let entry = try log.entry(at: slot) else { return false }
-            return try log.times().of(SlottedEntry(slot: slot, entry: entry)) >= manifest.since
+        case .before: return try entry(at: point).map { try $0.log.times().of($0.row) >= manifest.since } ?? false
         }
+    }
+
+    /// Nil unless the point names an entry of this generation.
+    private func entry(at point: RestorePoint) throws(StorageError) -> (row: SlottedEntry, log: BackupLog)? {
+        guard case .before(let name, let slot) = point,
+            let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 })
+        else { return nil }
+        let log: BackupLog = FollowManifest.log(of: shard, in: directory, .operatingSystem())
+        return try log.entry(at: slot).map { (SlottedEntry(slot: slot, entry: $0), log) }
     }
 
     /// Takes as long as reading all snapshots.

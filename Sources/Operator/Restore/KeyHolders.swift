@@ -18,12 +18,34 @@ package struct KeyHolders {
         for (name, own) in transfers {
             let between: [KeyTransfer] = own.all.filter { transfer in
                 guard transfer.stage == .handingOver, let receiver = transfer.receiver else { return false }
-                let link: KeyTransfer.Link = transfer.link == .split(to: receiver) ? .first : .mergeFrom(ShardID(name: name).rawValue)
-                return byNumber[receiver]?[link]?.hasArrived != true
+                return byNumber[receiver]?[Self.arrival(of: transfer, from: name)]?.hasArrived != true
             }
             ranges[name] = own.servedRanges + between.map(\.keys)
         }
         self.ranges = ranges
+    }
+
+    /// What the tables would say that still serve keys which another table has got. A node's replicas of two shards may be far apart.
+    static func caughtUp(_ transfers: [String: KeyTransfers], in cluster: ClusterDescription) -> [String: KeyTransfers] {
+        var changed: [String: KeyTransfers] = [:]
+        for shard in cluster.shards {
+            guard let own = transfers[shard.name] else { continue }
+            let missed: [KeyTransfer] = finishedTransfers(of: shard, in: cluster).all.filter { move in
+                guard own[move.link]?.hasLeft != true, let receiver = move.receiver.flatMap({ cluster.history[ShardID(rawValue: $0)] })
+                else { return false }
+                return transfers[receiver.name]?[arrival(of: move, from: shard.name)]?.hasArrived == true
+            }
+            guard !missed.isEmpty else { continue }
+            changed[shard.name] = KeyTransfers(
+                own.all.filter { !missed.map(\.link).contains($0.link) }
+                    + missed.map { KeyTransfer($0.link, keys: $0.keys, attempt: $0.attempt, stage: .handedOver) })
+        }
+        return changed
+    }
+
+    /// The link under which the receiver knows this transfer.
+    private static func arrival(of transfer: KeyTransfer, from shard: String) -> KeyTransfer.Link {
+        if case .split = transfer.link { .first } else { .mergeFrom(ShardID(name: shard).rawValue) }
     }
 
     /// A table that does not know its range yet counts only for the keys with which the cluster file lets it begin.

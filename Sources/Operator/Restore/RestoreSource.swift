@@ -105,6 +105,9 @@ package struct RestoreSource {
         func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String) throws -> (String, [String: String], Bool) {
             let rewind: Rewind = try Rewind(shards, of: former, to: point)
             for shard in shards { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
+            for shard in rewind.lagging {
+                report("\(shard): its log ends before keys have left it, so later writes of its other keys are missing")
+            }
             if !rewind.isWhole {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
@@ -117,9 +120,11 @@ package struct RestoreSource {
         case .followed(let generation):
             try generation.checkFiles()
             if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
-            let former: ClusterDescription = try clusterFile(nil).file.cluster
+            let hasFile: Bool = FileManager.default.fileExists(atPath: "\(generation.directory)/\(SavedClusterFile.name)")
+            let former: ClusterDescription = hasFile ? try clusterFile(nil).file.cluster : cluster
             return try rewind(
-                try generation.shards(medium: .operatingSystem()) { Self.scratchPath($0, in: directory) }, of: former, named: former.name)
+                try generation.shards(medium: .operatingSystem()) { Self.scratchPath($0, in: directory) }, of: former,
+                named: generation.manifest.cluster)
         case .nodes(let paths):
             let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster)
             defer { withExtendedLifetime(nodes) {} }

@@ -13,6 +13,8 @@ package struct Rewind {
     /// The entries that each table has got behind that.
     package let added: [String: [SlottedEntry]]
     package let keys: KeyHolders
+    /// The shards whose logs end before a hand-over that the other shard has behind it. The other one's keys count.
+    let lagging: [String]
     /// False if a table had a transaction already whose part another shard's log lacks.
     package let isWhole: Bool
 
@@ -32,7 +34,9 @@ package struct Rewind {
         added = try rollForward.run()
         var transfers: [String: KeyTransfers] = [:]
         for shard in shards { transfers[shard.name] = try shard.table.transfers() }
-        keys = KeyHolders(transfers)
+        let caughtUp: [String: KeyTransfers] = point == .end ? KeyHolders.caughtUp(transfers, in: cluster) : [:]
+        for shard in shards { try caughtUp[shard.name].map(shard.table.record) }
+        (keys, lagging) = (KeyHolders(transfers.merging(caughtUp) { $1 }), caughtUp.keys.sorted())
         try keys.check(against: cluster)
     }
 }

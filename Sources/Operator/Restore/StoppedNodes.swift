@@ -39,8 +39,9 @@ struct StoppedNodes {
             if let best = own.filter(\.hasKeys).max(by: { $0.chosenUpTo < $1.chosenUpTo }) {
                 return (best, own.filter { $0.tablePath != best.tablePath })
             }
-            // A new shard may never have begun. `KeyHolders` finds out whether it had keys.
-            guard shard.source == nil else { return nil }
+            // A new shard may never have begun, and a merged one may be empty. `KeyHolders` finds out whether it had keys.
+            guard shard.source == nil, shard.target == nil else { return nil }
+            if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.isUnborn }) { return nil }
             throw ExitFailure.configuration(
                 "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes"
             )
@@ -50,7 +51,10 @@ struct StoppedNodes {
 
     /// Each table is a copy at its `path`, and its log lies beside it.
     func shards(report: (String) -> Void, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
-        try replicas.map { (replica, others) throws(StorageError) in
+        for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
+            report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
+        }
+        return try replicas.map { (replica, others) throws(StorageError) in
             let name: String = replica.owner.shardName
             let table: BackupTable = BackupTable(path: path(name), medium: .operatingSystem())
             let log: BackupLog = try replica.copy(to: table, logPath: path(name) + "-log", with: others, medium: .operatingSystem())

@@ -8,6 +8,8 @@ package struct StoredReplica: Sendable {
     package let chosenUpTo: Slot
     /// False for a witness, and for a replica that has never been part of its group.
     package let hasKeys: Bool
+    /// It waits for the other first members, or has not met its group.
+    package let isUnborn: Bool
     /// The first members of its group. A restore or a recovery makes another group. Empty if it has never been part of one.
     package let genesis: [Configuration.Member]
     private let directory: String
@@ -26,6 +28,7 @@ package struct StoredReplica: Sendable {
         }
         (self.directory, owner, chosenUpTo, compactedUpTo) = (directory, identity.owner, acceptor.chosenUpTo, acceptor.compactedUpTo)
         tablePath = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
+        isUnborn = acceptor.stage == .bootstrapping || acceptor.stage == .ready
         let hasJoined: Bool = acceptor.stage == .bootstrapped || acceptor.chosenUpTo > .none
         (hasKeys, genesis) = (hasJoined && !identity.replica.incarnation.isWitness, hasJoined ? members : [])
     }

@@ -72,9 +72,9 @@ final class Cluster: Sendable {
     }
 
     /// Runs `decree apply` with these shards, to its end.
-    func apply(shards: String) throws {
+    func apply(shards: String, settings: String = "") throws {
         let path = directory + "/applied.yaml"
-        try writeConfiguration(shards: shards, to: path)
+        try writeConfiguration(shards: shards, settings: settings, to: path)
         let (ending, output) = try Program.run([DecreeExecutable.path, "apply", "--config", path, "--wait", "60"], seconds: 180)
         guard ending == .exited(0) else { throw HarnessFailure(description: "decree apply ends with \(ending):\n\(output)") }
     }
