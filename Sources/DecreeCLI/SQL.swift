@@ -6,12 +6,15 @@ struct SQL: ParsableCommand {
         commandName: "sql",
         abstract: "Open the sqlite3 shell, read-only, on all shards of a node or a backup.",
         discussion: """
-            Its views are keys, strings, key_sizes, hash_fields, set_members, zset_members, list_elements and stream_fields. The table writes has \
+            Its views are keys, strings, key_sizes, hash_fields, set_members, zset_members, list_elements and stream_fields. The view writes has \
             a node's logs. For example: decree sql decree-data -box "SELECT * FROM key_sizes ORDER BY bytes DESC LIMIT 10"
             """)
 
     @Option(help: "Only this shard. It may be repeated, and stands before the directory.")
     var shard: [String] = []
+
+    @Flag(help: "Read the logs into writes, however long they are. It stands before the directory.")
+    var writes: Bool = false
 
     @Argument(help: "The directory of a node, whether it runs or not, or a backup.", completion: .file())
     var directory: String
@@ -21,7 +24,7 @@ struct SQL: ParsableCommand {
 
     func run() throws {
         var shell: SQLShell = try SQLShell(directory, only: shard)
-        let code: Int32 = try shell.run(arguments)
+        let code: Int32 = try shell.run(arguments, readsLogs: writes)
         if code != 0 { throw ExitCode(code) }
     }
 }

@@ -47,7 +47,7 @@ extension ClusterTests {
                 }
                 cluster.expect(isRight, "\(question) \(found)")
             }
-            cluster.expect(try cluster.decree(["sql", data, "DELETE FROM writes"], endsWith: 8).contains("readonly"), "it may write")
+            cluster.expect(try cluster.decree(["sql", data, "DELETE FROM logged_keys"], endsWith: 8).contains("readonly"), "it may write")
             guard furtherShards == 0 else { return }
             let hashes = try cluster.succeed("sql", data, "SELECT count(*) FROM high.hashes WHERE field = 'status'")
             cluster.expect(hashes == "0\n", "a string with a TTL is taken for a hash: \(hashes)")

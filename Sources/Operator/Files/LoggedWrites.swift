@@ -4,7 +4,7 @@ import Rows
 import ShardState
 import Storage
 
-/// Turns the chosen entries of one replica into rows of the table `writes`: one for each key of each command.
+/// Turns the chosen entries of one replica into the rows of `writes`.
 struct LoggedWrites {
     private let names: [NodeID: String]
     /// A transaction across shards counts at its commit.
@@ -27,7 +27,7 @@ struct LoggedWrites {
         switch command.mutation {
         case .write(let write): return Self.rows(of: write.operation, entry, node)
         case .transaction(let transaction): return transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
-        case .removeExpired(let keys): return keys.map { Self.row(entry, nil, key: $0, "expired") }
+        case .removeExpired(let keys): return keys.isEmpty ? [] : [Self.row(entry, nil, keys: keys, "expired")]
         case .twoPhase(.prepare(let prepare)): prepared[prepare.id] = prepare.transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
         case .twoPhase(.abort(let id)): prepared[id] = nil
         case .twoPhase(.commit(let id, _)): return prepared.removeValue(forKey: id) ?? []
@@ -38,12 +38,12 @@ struct LoggedWrites {
 
     private static func rows(of write: any WriteOperation, _ entry: SlottedEntry, _ node: String?) -> [WritesFile.Row] {
         let text: String = String(decoding: write.text(Quoting(countMax: wordsMax, word)).utf8.prefix(commandBytesMax), as: UTF8.self)
-        guard !write.isFlush else { return [WritesFile.Row(entry, node: node, database: nil, key: nil, command: text)] }
-        return write.keyUses.filter { $0.access.contains(.write) }.map { row(entry, node, key: $0.key, text) }
+        let keys: [Key] = write.isFlush ? [] : write.keyUses.filter { $0.access.contains(.write) }.map(\.key)
+        return keys.isEmpty && !write.isFlush ? [] : [row(entry, node, keys: keys, text)]
     }
 
-    private static func row(_ entry: SlottedEntry, _ node: String?, key: Key, _ command: String) -> WritesFile.Row {
-        WritesFile.Row(entry, node: node, database: Database(of: key).number, key: Database.name(of: key), command: command)
+    private static func row(_ entry: SlottedEntry, _ node: String?, keys: [Key], _ command: String) -> WritesFile.Row {
+        WritesFile.Row(entry, node: node, keys: keys.map { (Database(of: $0).number, Database.name(of: $0)) }, command: command)
     }
 
     private static func word(_ bytes: Bytes) -> String {

@@ -20,6 +20,9 @@ package struct SQLShell {
     /// The limit of the usual builds of SQLite.
     private static let attachedMax: Int = 10
 
+    /// Reading so much of the logs takes about a second.
+    private static let unaskedLedgerBytesMax: UInt64 = 32 << 20
+
     private var shards: [Shard]
 
     /// With `only`, the other shards are left out.
@@ -53,8 +56,8 @@ package struct SQLShell {
         return replicas.filter(\.hasKeys).map { Shard(name: $0.owner.shardName, path: $0.tablePath, replica: $0) }
     }
 
-    /// Returns the shell's exit code. `arguments` are its options and queries.
-    package mutating func run(_ arguments: [String]) throws(ExitFailure) -> Int32 {
+    /// Returns the shell's exit code. `arguments` are its options and queries. With `readsLogs`, `writes` is made however long that takes.
+    package mutating func run(_ arguments: [String], readsLogs: Bool) throws(ExitFailure) -> Int32 {
         let scratch: String = FileManager.default.temporaryDirectory.path + "/decree-sql-\(UUID().uuidString.prefix(8))"
         guard mkdir(scratch, 0o700) == 0 else { throw OutputFile.failure("make", scratch) }
         defer { try? FileManager.default.removeItem(atPath: scratch) }
@@ -63,8 +66,15 @@ package struct SQLShell {
         let words: Set<String> = Set(arguments.flatMap { $0.lowercased().split { !$0.isLetter && $0 != "_" } }.map(String.init))
         try failing {
             let writes: WritesFile = try WritesFile(path: "\(scratch)/writes")
+            let ledgerBytes: UInt64 = try shards.compactMap(\.replica).reduce(0) {
+                $0 + UInt64(try StorageMedium.operatingSystem().fileSystem.byteCount(of: $1.ledgerPath) ?? 0)
+            }
+            let hasWrites: Bool = readsLogs || (isKnown ? words.contains("writes") : ledgerBytes <= Self.unaskedLedgerBytesMax)
+            // A query gets this name in its error.
+            let hint: [String] =
+                hasWrites ? [] : ["CREATE TEMP VIEW writes AS SELECT * FROM \"the logs are long: run decree sql --writes\""]
             for (index, shard) in shards.enumerated() {
-                if let replica = shard.replica, !isKnown || words.contains("writes") { try LoggedWrites.add(of: replica, to: writes) }
+                if let replica = shard.replica, hasWrites { try LoggedWrites.add(of: replica, to: writes) }
                 guard try !WritesFile.isCurrent(table: shard.path) else { continue }
                 shards[index].path = "\(scratch)/\(index)"
                 try BackupTable(path: shards[index].path, medium: .operatingSystem()).copy(from: shard.path)
@@ -73,7 +83,7 @@ package struct SQLShell {
             let script: [String] =
                 shards.count <= Self.attachedMax
                 ? attaching(filters) : copying(Self.views.filter { !isKnown || words.contains($0) }, filters)
-            try OutputFile.write((script + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined(), to: "\(scratch)/views")
+            try OutputFile.write((script + hint + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined(), to: "\(scratch)/views")
         }
         return try Self.spawn(["sqlite3", "-cmd", ".read '\(scratch)/views'", "\(scratch)/writes"] + arguments)
     }

@@ -1,18 +1,21 @@
 package import Paxos
 import SQLite
 
-/// A temporary SQLite file with the table `writes`, which `decree sql` fills from the logs.
+/// A temporary SQLite file with the view `writes`, which `decree sql` fills from the logs.
 package struct WritesFile {
+    /// One command. Its text is stored once, however many keys it has.
     package struct Row {
+        package typealias Key = (database: UInt8, name: [UInt8])
+
         let slot: Slot
         let stamp: Stamp
         let node: String?
-        let database: UInt8?
-        let key: [UInt8]?
+        /// Empty for a flush.
+        let keys: [Key]
         let command: String
 
-        package init(_ entry: SlottedEntry, node: String?, database: UInt8?, key: [UInt8]?, command: String) {
-            (slot, stamp, self.node, self.database, self.key, self.command) = (entry.slot, entry.entry.stamp, node, database, key, command)
+        package init(_ entry: SlottedEntry, node: String?, keys: [Key], command: String) {
+            (slot, stamp, self.node, self.keys, self.command) = (entry.slot, entry.entry.stamp, node, keys, command)
         }
     }
 
@@ -25,7 +28,11 @@ package struct WritesFile {
             try connection.execute(
                 """
                 PRAGMA synchronous = OFF;
-                CREATE TABLE writes (time TEXT, node TEXT, key TEXT, command TEXT, database INTEGER, shard TEXT, slot INTEGER)
+                CREATE TABLE logged_commands (id INTEGER PRIMARY KEY, stamp INTEGER, node TEXT, command TEXT, shard TEXT, slot INTEGER);
+                CREATE TABLE logged_keys (id INTEGER, key TEXT, database INTEGER);
+                CREATE VIEW writes AS
+                SELECT strftime('%Y-%m-%d %H:%M:%f', stamp / 1000.0, 'unixepoch') AS time, node, key, command, database, shard, slot
+                FROM logged_keys CROSS JOIN logged_commands USING (id)
                 """)
         }
     }
@@ -41,20 +48,19 @@ package struct WritesFile {
         try stored(path) { () throws(SQLiteError) in
             try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
             let transaction: Transaction = try connection.begin()
-            let statement: Statement = try connection.prepare(
-                """
-                INSERT INTO writes VALUES (
-                    strftime('%Y-%m-%d %H:%M:%f', ?1 / 1000.0, 'unixepoch'), nullif(?2, ''), iif(?8, CAST(?3 AS TEXT), NULL), ?4, ?5, ?6, ?7)
-                """)
+            var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
+            let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6)")
+            let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
             for row in rows {
-                try statement.bind(row.stamp.rawValue, at: 1)
-                try statement.bind(row.node ?? "", at: 2)
-                try statement.bind(row.command, at: 4)
-                try statement.bind(row.database.map(UInt64.init), at: 5)
-                try statement.bind(shard, at: 6)
-                try statement.bind(row.slot.rawValue, at: 7)
-                try statement.bind(Int64(row.key == nil ? 0 : 1), at: 8)
-                try statement.binding(row.key ?? [], at: 3) { () throws(SQLiteError) in try statement.run() }
+                id += 1
+                try commands.run(
+                    with: id, Int64(clamping: row.stamp.rawValue), row.node ?? "", row.command, shard, Int64(clamping: row.slot.rawValue))
+                if row.keys.isEmpty { try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))") }
+                for key in row.keys {
+                    try keys.bind(id, at: 1)
+                    try keys.bind(Int64(key.database), at: 3)
+                    try keys.binding(key.name, at: 2) { () throws(SQLiteError) in try keys.run() }
+                }
             }
             try transaction.commit()
         }

@@ -33,7 +33,7 @@ package struct StoredReplica: Sendable {
         (hasKeys, genesis) = (hasJoined && !identity.replica.incarnation.isWitness, hasJoined ? members : [])
     }
 
-    private var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
+    package var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
 
     package func nodeNames() throws(StorageError) -> [NodeID: String] {
         let rows: [(NodeID, String)]? = try read { (connection) throws(SQLiteError) in
