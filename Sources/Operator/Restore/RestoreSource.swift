@@ -80,7 +80,8 @@ package struct RestoreSource {
             if fits {
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
             } else {
-                report("the keys are copied into the \(cluster.owners.count) shards of the cluster file")
+                let shards: String = cluster.owners.count == 1 ? "one shard" : "\(cluster.owners.count) shards"
+                report("the keys are copied into the \(shards) of the cluster file")
                 try Resharding.copy(tables, into: cluster, in: directory)
             }
             for shard in tables.keys {
