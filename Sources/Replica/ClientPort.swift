@@ -44,5 +44,7 @@ package protocol ClientPort: AnyObject {
     func leaderIs(_ leader: NodeID?, isNotMember: Bool)
     /// Whether a peer has to report changed keys, because this node does not apply the shard's log.
     func watchChanges(_ isWanted: Bool)
+    /// Gives up all reads. The caller has to answer them.
+    func removeQueries() -> [(ServiceReply) -> Void]
     func tick()
 }

@@ -19,6 +19,8 @@ final class FeatureLevelGate {
     private let timeMax: TimeSpan
     private var waiting: [(level: UInt16, until: Instant, waiting: Waiting)] = []
     private var firstLedAt: Instant?
+    /// See `Group.isBeginning`.
+    var isBeginning: () -> Bool = { false }
 
     init(timing: any TimingPort, waitingMax: Int, timeMax: TimeSpan) {
         self.timing = timing
@@ -69,5 +71,11 @@ final class FeatureLevelGate {
         return all.filter { $0.level <= status.level.rawValue }.map(\.waiting)
     }
 
-    private func refusal(_ level: UInt16) -> ServiceReply { .failed(.below(FeatureLevel(rawValue: level))) }
+    func removeAll() -> [(ServiceReply) -> Void] { exchange(&waiting, with: []).map(\.waiting.completion) }
+
+    /// A router takes `below(.third)` to mean that older nodes are in the cluster, and gives up atomicity across shards.
+    private func refusal(_ level: UInt16) -> ServiceReply {
+        guard level >= FeatureLevel.third.rawValue, isBeginning() else { return .failed(.below(FeatureLevel(rawValue: level))) }
+        return .failed(.unavailable("a new shard takes this command once all its replicas have answered its leader: nothing happened"))
+    }
 }

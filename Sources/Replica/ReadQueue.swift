@@ -48,6 +48,11 @@ struct ReadQueue {
     var localCount: Int { reading.count { $0.ballot == nil } }
     var hasWaiting: Bool { !waiting.isEmpty }
 
+    /// Of the local reads in all stages.
+    var localCompletions: [(ServiceReply) -> Void] {
+        (Array(reading) + long + locked.map(\.read)).compactMap { if case .local(let completion) = $0.reader { completion } else { nil } }
+    }
+
     /// Whether the table has this read, or is about to get it.
     func contains(_ id: QueryID) -> Bool { readingIDs.contains(id) }
 

@@ -51,6 +51,8 @@ package enum ServiceFailure: Hashable, Sendable {
         if case .indeterminate = self { false } else { true }
     }
 
+    package static let replicaRemoved: ServiceFailure = .unavailable("this node's replica has just been removed: nothing happened")
+
     /// The group has not reached this level.
     package static func below(_ level: FeatureLevel) -> ServiceFailure {
         .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")

@@ -18,6 +18,7 @@ package final class ShardServer: CommandExecutor {
     private var timer: WakeTimer = WakeTimer()
     /// The client or the replica is handling input. A command that arrives now comes from one of their completions.
     private var isHandlingInput: Bool = false
+    private var isClosed: Bool = false
     private let levelGate: FeatureLevelGate
     private let procedurePort: (any ProcedurePort)?
     private let table: any TablePort
@@ -87,6 +88,7 @@ package final class ShardServer: CommandExecutor {
         backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
         replica.onAnswer = { [unowned self] in if !watches.takes($0), !keyLists.takes($0), !backups.takes($0) { answer($0) } }
+        levelGate.isBeginning = { [replica] in replica.group.isBeginning }
         clients.onChanges = { [unowned self] in onChanges($0) }
         if let range = settings.firstRange {
             claim = RangeClaim(KeyBounds(range), isAwaited: settings.shard.source != nil, replica) { [unowned self] in
@@ -298,6 +300,7 @@ package final class ShardServer: CommandExecutor {
     package var hasTable: Bool { replica.status.isMember && !replica.isWitness }
 
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        guard !isClosed else { return completion(.failed(.replicaRemoved)) }
         // An older leader would end the stream at a command that it does not know.
         if !isLocal, levelGate.holds(command, replica.status) {
             levelGate.take(command, completion: completion)
@@ -464,6 +467,15 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
+    /// Call it before the replica is removed. Returns false while it has to stay for its clients; with `isOverdue`, only for their writes.
+    /// Otherwise it refuses what still waits, and all later commands: a request of several steps may come back to this server.
+    package func close(isOverdue: Bool) -> Bool {
+        guard !load.hasClients || isOverdue && !clients.awaitsOutcomes else { return false }
+        isClosed = true
+        for refuse in levelGate.removeAll() + clients.removeQueries() + replica.reads.localCompletions { refuse(.failed(.replicaRemoved)) }
+        return true
+    }
+
     // MARK: Status
 
     /// Identifies the group. It is the same on every member for as long as the group exists, and 0 before the group is bootstrapped.
@@ -472,8 +484,6 @@ package final class ShardServer: CommandExecutor {
     package var report: ShardReport { ShardReport(replica, snapshots, hashes, senders.progress, transactions.overdue, at: timing.now) }
 
     package var expiredKeyCount: Int64 { replica.expiry.removedCount }
-
-    package var awaitsOutcomes: Bool { clients.awaitsOutcomes }
 
     package var load: ShardLoad {
         ShardLoad(

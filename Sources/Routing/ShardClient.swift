@@ -107,6 +107,10 @@ final class ShardClient {
         sendQuery(queries.append(pending))
     }
 
+    func removeQueries() -> [Completion] {
+        (queries.numbers.compactMap { queries.remove($0) } + exchange(&lockedQueries, with: ([], .distantFuture)).all).map(\.completion)
+    }
+
     private func openSessionIfNeeded() {
         guard session == nil else { return }
         session = SessionID(node: node.rawValue, random: timing.random())

@@ -87,6 +87,8 @@ package final class ShardClients: ClientPort {
         }
     }
 
+    package func removeQueries() -> [(ServiceReply) -> Void] { ([main] + others).flatMap { $0.removeQueries() } }
+
     package func tick() {
         if let (node, hasLost) = subscription.nodeToAsk(among: peers, at: timing.now) {
             send(.changesWanted, node)

@@ -20,16 +20,24 @@ import Testing
     private func steps(_ replicas: [String: Replica]) throws -> [ReplicaMove.Step] { try move(replicas).steps }
 
     private func move(_ replicas: [String: Replica], witness: String? = nil) throws -> ReplicaMove {
-        let witnesses = witness.map { ", witnesses: [\($0)]" } ?? ""
-        let nodes = ["a", "b", "c", "d"]
+        let cluster = try cluster("nodes: [a, b, c]" + (witness.map { ", witnesses: [\($0)]" } ?? ""))
+        return ReplicaMove(cluster.shards[0], of: cluster, try status(replicas))
+    }
+
+    private let nodes = ["a", "b", "c", "d"]
+
+    private func cluster(_ placement: String) throws -> ClusterDescription {
         let lines = nodes.enumerated().map { "  \($1): { datacenter: D\($0), peer: \"h:\($0 + 1)\", client: \"h:\($0 + 11)\" }\n" }
-        let file = "cluster: demo\nnodes:\n\(lines.joined())shards: { s: { keys: '*', nodes: [a, b, c]\(witnesses) } }"
-        let cluster = try ClusterFile.parse(file, file: "cluster.yaml")
+        let file = "cluster: demo\nnodes:\n\(lines.joined())shards: { s: { keys: '*', \(placement) } }"
+        return try ClusterFile.parse(file, file: "cluster.yaml")
+    }
+
+    private func status(_ replicas: [String: Replica]) throws -> ClusterStatus {
         let answers = nodes.map { name in
             replicas[name].map { answer(name, $0) } ?? #"{ "name": "\#(name)", "datacenter": "", "client": "", "error": "x" }"#
         }
         let text = #"{ "cluster": "demo", "nodes": [\#(answers.joined(separator: ", "))] }"#
-        return ReplicaMove(cluster.shards[0], of: cluster, try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8)))
+        return try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8))
     }
 
     private func answer(_ name: String, _ replica: Replica) -> String {
@@ -111,6 +119,15 @@ import Testing
         #expect(try plan(witness).steps == [.setMembers(leader: "a")])
         (leader.members, leader.witnesses) = (voters("a", "b", "c"), ["c"])
         #expect(try plan(witness).steps == [])
+    }
+
+    @Test func aRestoredShardMovesOnlyOnceItHasBegun() throws {
+        let (running, restored) = (try cluster("nodes: [a, b, c]"), Replica(role: "unborn", chosen: 9))
+        let moved = FirstMembers(from: running, to: try cluster("nodes: [a, b, d]"))
+        #expect(try moved.delay(status(["a": restored, "b": restored, "d": Replica()]))?.hasPrefix("s can't move") == true)
+        #expect(try moved.delay(status(["d": Replica()])) != nil)
+        #expect(try moved.delay(status(["a": restored, "b": follower])) == nil)
+        #expect(try FirstMembers(from: running, to: running).delay(status(["a": restored])) == nil)
     }
 
     @Test func aWitnessBecomesFullBeforeAFullReplicaGoes() throws {

@@ -3,6 +3,7 @@ import Paxos
 import Replica
 import Rows
 import ShardState
+import Sharding
 import Testing
 
 @Suite struct FeatureLevelTests {
@@ -46,6 +47,36 @@ import Testing
         shard.server.execute(.mutation(.write(Increment(key: key, by: 1))), isLocal: false) { replies.append($0) }
         shard.run()
         #expect(replies == [.failed(.unavailable(text)), .outcome(.integer(1))])
+    }
+
+    /// For `below`, a router would split `MGET` and answer `CROSSSHARD`.
+    @Test(arguments: [true, false]) func aNewGroupThatLosesAMemberIsNotTakenForAnOldOne(isNew: Bool) throws {
+        let world = World(seed: 42, cluster: ClusterSettings(), preferredLeader: NodeID(rawValue: 1))
+        for machine in world.machines {
+            machine.startNumber = isNew ? 7 : 0
+            machine.start()
+        }
+        #expect(world.run { world.machines.allSatisfy { $0.life?.server.report.role == .follower } })
+        world[3].crash()
+        world.run(for: .milliseconds(3_000))
+        let server = try #require(world.leader?.life?.server)
+        var reply: ServiceReply?
+        server.execute(.query(.part(PartRead())), isLocal: false) { reply = $0 }
+        let waits = "a new shard takes this command once all its replicas have answered its leader: nothing happened"
+        #expect(reply == .failed(isNew ? .unavailable(waits) : .below(.third)))
+    }
+
+    @Test func aReplicaThatIsRemovedAnswersAllThatWaits() throws {
+        let shard = try LoneShard(nodes: 3)
+        shard.holdsReads = true
+        var replies: [ServiceReply] = []
+        shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
+        shard.server.execute(.query(.count), isLocal: true) { replies.append($0) }
+        shard.server.execute(.query(.transfers), isLocal: false) { replies.append($0) }
+        #expect(!shard.server.close(isOverdue: false))
+        #expect(shard.server.close(isOverdue: true))
+        shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
+        #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 4))
     }
 
     @Test func withoutALeaderItIsRefusedInTime() throws {

@@ -215,7 +215,7 @@ extension ShardHost: NodeHost {
 
     /// Commands that came before still get their answers through the replica's own clients.
     private func retire(_ server: ShardServer, _ ordinal: Int, until deadline: NIODeadline) {
-        guard !server.load.hasClients || NIODeadline.now() >= deadline && !server.awaitsOutcomes else {
+        guard server.close(isOverdue: NIODeadline.now() >= deadline) else {
             eventLoop.assumeIsolated().scheduleTask(in: Self.retiringStep) { [weak self] in self?.retire(server, ordinal, until: deadline) }
             return
         }

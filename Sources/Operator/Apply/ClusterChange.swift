@@ -52,7 +52,10 @@ package struct ClusterChange {
     /// Returns once every shard is where it should be.
     package mutating func run() throws(ExitFailure) {
         try moveMapFromRemovedNodes()
-        try map.wait { removals.delay(map.status()) }
+        try map.wait {
+            let status: ClusterStatus = map.status()
+            return removals.delay(status) ?? FirstMembers(from: map.running, to: cluster).delay(status)
+        }
         try callOffSplits()
         try map.run()
         try map.wait { missingMajority(map.status(), among: cluster) }

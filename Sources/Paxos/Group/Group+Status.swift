@@ -26,6 +26,12 @@ extension Group {
     /// The peer that remembers more of this replica than its ledger holds, if any.
     package var olderCopyReporter: NodeID? { bootstrap.membership.reporter }
 
+    /// Whether the group has yet to leave the first level, although all members support a later one: only release 0.1.0 has starts
+    /// without a number. The leader raises the level once all members answer.
+    package var isBeginning: Bool {
+        level == .first && settings.supportedLevel > .first && otherLives.allSatisfy { peers[$0.node]?.boot.hasNumber == true }
+    }
+
     var isVoter: Bool { isBootstrapped && chosen.isVoter(identity.life) }
     var otherLives: [Life] { chosen.activeMembers.compactMap { $0.node == identity.node ? nil : $0.life } }
 

@@ -32,6 +32,10 @@ final class Operator {
             if case .removal = step {
                 try insist("merged shards can't be removed") { try removals.obstacle(status()) == nil && removals.delay(status()) == nil }
             }
+            if case .change(_, .some) = step, whole.isRestored {
+                let members: FirstMembers = FirstMembers(from: map, to: whole.plan.maps[whole.epoch + 1])
+                try insist("a restored shard does not begin") { try members.delay(status()) == nil }
+            }
             try writeNextMap()
             switch step {
             case .change(let splits, let move): try apply(splits: splits, move: move)

@@ -184,9 +184,7 @@ extension SimulatedHost: NodeHost {
     private func retire(_ ordinal: Int, until deadline: Instant, _ completion: @escaping (AdministrationReply) -> Void) {
         after(.milliseconds(100)) { [unowned self] in
             let server: ShardServer = life.shards[ordinal].server
-            guard !server.load.hasClients || simulation.now >= deadline && !server.awaitsOutcomes else {
-                return retire(ordinal, until: deadline, completion)
-            }
+            guard server.close(isOverdue: simulation.now >= deadline) else { return retire(ordinal, until: deadline, completion) }
             life.remove(ordinal)
             retiring.remove(ordinal)
             simulation.count("replica removed")
@@ -207,7 +205,9 @@ private final class WeakExecutor: CommandExecutor {
 
     func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         onCommand()
-        target?.execute(command, isLocal: isLocal, completion: completion)
+        // In a real process the caller keeps a closed server alive, and gets this answer from it.
+        guard let target else { return completion(.failed(.replicaRemoved)) }
+        target.execute(command, isLocal: isLocal, completion: completion)
     }
 
     func answerAtOnce(_ command: Command) -> Outcome? {

@@ -39,10 +39,13 @@ final class Machine {
 
     var isUp: Bool { life != nil }
 
+    /// Release 0.1.0 draws none.
+    var startNumber: UInt32 = 0
+
     func start() {
         guard life == nil else { return }
         boots += 1
-        let recovered = disk.recover(node: node, boot: Boot(rawValue: boots))
+        let recovered = disk.recover(node: node, boot: Boot(count: boots, number: startNumber))
         world.note("\(node) starts boot \(boots), chosen \(recovered.chosenUpTo), table \(disk.table.appliedUpTo)")
         life = Life(machine: self, boot: boots, recovered: recovered)
     }
