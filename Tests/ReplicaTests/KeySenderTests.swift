@@ -255,6 +255,18 @@ struct KeySenderTests {
         #expect(steps.contains(move.target.table.appliedUpTo - before))
     }
 
+    /// Short elements never fill a step's bytes.
+    @Test(arguments: [(100_000, 50...60), (nil, 200...210)] as [(Int64?, ClosedRange<UInt64>)])
+    func stepsOfShortElementsGrowWithTheDistance(bytesPerMillisecond: Int64?, steps: ClosedRange<UInt64>) throws {
+        let move = try Move()
+        move.bytesPerMillisecond = bytesPerMillisecond
+        try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 2_000)))
+        move.sender.start()
+        try #require(move.run { move.sender.stage == .finished })
+        #expect(steps.contains(move.target.table.appliedUpTo))
+        #expect(move.target.table.rows.allElements.count == 2_000)
+    }
+
     /// It is replaced while each step is sent, unless writes are held.
     @Test func aCollectionThatIsReplacedAgainAndAgainIsHandedOver() throws {
         let move = try Move()
@@ -315,9 +327,11 @@ struct KeySenderTests {
         #expect(elements.map(\.value) == Array(repeating: [2], count: 30))
     }
 
-    /// A hold copies 50 elements, and 100 more follow it.
+    /// A hold copies fewer than the 100 elements that follow it.
     @Test(arguments: [true, false]) func aListThatOutrunsTheCopyIsHandedOverAnyway(isCapped: Bool) throws {
         let move = try Move()
+        // Steps do not grow on such a link.
+        move.bytesPerMillisecond = 1
         var last: UInt8 = 0
         func subkeys() throws -> Set<ElementChange> {
             guard let id = try move.source.table.rows.collection(of: Self.key)?.id else { return [] }

@@ -13,7 +13,7 @@ package import Sharding
 package final class KeySender {
     private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
 
-    private var stepSize: StepSize
+    private var stepSize: StepSize { didSet { elementBatch.max = stepSize.elementCount } }
     private var bytesAtOnce: Int { stepSize.byteCount }
     /// A collection with fewer elements is copied whole, and again after each change.
     private static let firstElementsMax: Int = 256
@@ -215,7 +215,7 @@ package final class KeySender {
     private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         let sentAt = timing.now
         let completion = handle { [self] outcome in
-            stepSize.sent(Mutation.transfer(command).byteCount, in: timing.now - sentAt, clientsWait: false)
+            stepSize.sent([], in: timing.now - sentAt, clientsWait: false)
             then(outcome)
         }
         access.writeToReceiver(command, completion: completion)
@@ -480,7 +480,7 @@ package final class KeySender {
             case .outcome(.done):
                 tries = 0
                 let clientsWait = holdsWrites || isHandedOver
-                stepSize.sent(rows.reduce(0) { $0 + $1.byteCount }, in: timing.now - sentAt, clientsWait: clientsWait)
+                stepSize.sent(rows, in: timing.now - sentAt, clientsWait: clientsWait)
                 nextStep()
             case .outcome(.failed(.locked)): wait(Self.pauseForLocks) { $0.send(rows) }
             case .outcome: retryLater()

@@ -1,44 +1,55 @@
 import Paxos
+import ShardState
 
-/// How many bytes one write of a split's receiver takes. A single larger part goes alone.
+/// How many bytes and elements one write of a split's receiver takes. A single larger part goes alone.
 ///
 /// Small steps leave room for clients, but each costs a round trip. So steps grow with the distance, and further while
 /// clients wait for the copy, as far as the link carries them in time: heartbeats may have to wait behind them.
 struct StepSize {
-    private(set) var byteCount: Int
-    private let usual: Int
-    private let largest: Int
+    /// How many times the usual size a step has.
+    private var factor: Int = 1
+    private let limits: ShardLimits
     /// How much longer than the quickest write a step may take. The rest is distance, which keeps no heartbeat waiting.
     private let timeMax: TimeSpan
     private var quickest: TimeSpan?
-    /// A step may have the usual bytes for each such part of its round trip.
+    /// A step may have the usual size for each such part of its round trip.
     private static let spacing: TimeSpan = .milliseconds(20)
+    private static let factorMax: Int = 16
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
-        usual = limits.movedBytesMax
-        byteCount = usual
-        largest = max(usual, min(16 * usual, limits.encodedBytesMax / 4))
+        self.limits = limits
         timeMax = electionTimeout / 2
     }
 
-    mutating func sent(_ count: Int, in time: TimeSpan, clientsWait: Bool) {
+    var byteCount: Int { max(limits.movedBytesMax, min(factor * limits.movedBytesMax, limits.encodedBytesMax / 4)) }
+    var elementCount: Int { factor * limits.movedElementsMax }
+
+    /// `rows` is empty for a write that copies nothing.
+    mutating func sent(_ rows: [TransferredRow], in time: TimeSpan, clientsWait: Bool) {
         let base = min(quickest ?? time, time)
         quickest = base
-        let isSmallForDistance: Bool = Int64(2 * byteCount / usual) <= base.nanoseconds / Self.spacing.nanoseconds
+        let isSmallForDistance: Bool = Int64(2 * factor) <= base.nanoseconds / Self.spacing.nanoseconds
         if time > base + timeMax {
-            byteCount = max(byteCount / 2, usual)
-        } else if clientsWait || isSmallForDistance, time < base + timeMax / 2, count >= byteCount / 2 {
-            byteCount = min(2 * byteCount, largest)
+            factor = max(factor / 2, 1)
+        } else if clientsWait || isSmallForDistance, time < base + timeMax / 2, isFull(rows) {
+            factor = min(2 * factor, Self.factorMax)
         }
     }
 
-    mutating func reset() { byteCount = usual }
+    /// Only a full step shows that a larger one would be in time. A step keeps room for up to four times the elements that it finds.
+    private func isFull(_ rows: [TransferredRow]) -> Bool {
+        var count: Int = 0
+        for case .elements(_, let elements) in rows { count += elements.count }
+        return 4 * count >= elementCount || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
+    }
+
+    mutating func reset() { factor = 1 }
 }
 
 /// How many keys or elements one step of a split reads, so that they take about `bytesAtOnce`.
 struct BatchSize {
     private(set) var count: Int
-    let max: Int
+    var max: Int { didSet { count = min(count, max) } }
 
     mutating func adapt(to itemCount: Int, of byteCount: Int, bytesAtOnce: Int) {
         guard itemCount > 0 else { return }
