@@ -205,12 +205,12 @@ extension ClusterTests {
             try cluster.startAll()
             guard cluster.waitUntilServing(seconds: 60) else { return }
             let (lost, endpoint) = (Array(cluster.nodes.prefix(2)), ["--endpoint", "\(cluster.nodes[2].client)"])
-            try cluster.decree(["status", "--check", "--config", cluster.configuration])
+            cluster.awaitCheck(["--config", cluster.configuration], endsWith: 0)
             try cluster.decree(["recover", "--lost", "dc1,dc2"] + endpoint, endsWith: 78)
             cluster.insist("MSET", "a:kept", "1", "b:kept", "2", at: 2)
             cluster.insist("ACL", "SETUSER", "app", "on", ">secret", "+@all", at: 2)
             cluster.kill([lost[1]])
-            try cluster.decree(["status", "--check"] + endpoint, endsWith: 1)
+            cluster.awaitCheck(endpoint, endsWith: 1)
             // Only dc1 and dc3 have this write, and dc3 may not know that it is chosen.
             cluster.insist("SET", "a:last", "3")
             cluster.kill([lost[0]])
@@ -272,6 +272,17 @@ private func followedUntil(_ directory: String) -> Double {
 }
 
 extension Cluster {
+    /// An election, or a link that is still coming up, gives another result for a moment.
+    fileprivate func awaitCheck(_ words: [String], endsWith code: Int32) {
+        var output = ""
+        let isReached = Deadline(30).wait {
+            let run = try? Program.run([DecreeExecutable.path, "status", "--check"] + words)
+            output = run?.output ?? ""
+            return run?.ending == .exited(code)
+        }
+        expect(isReached, "decree status --check does not end with \(code): \(output)")
+    }
+
     /// As `--before` takes it. The first node writes the line once its table has the flush, which may be after the reply.
     fileprivate func loggedFlush(of shard: String) -> String {
         func named() -> Substring? {

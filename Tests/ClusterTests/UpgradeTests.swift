@@ -22,6 +22,33 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3)), .enabled(if: releasedProgram != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
+    func upgradeOfTheLastNodeComesBeforeItsRecovery() async throws {
+        try await withCluster { cluster in
+            for node in cluster.nodes { cluster.use(Self.releasedProgram, for: node) }
+            try cluster.startAll()
+            guard cluster.waitUntilServing(seconds: 60) else { return }
+            let (last, endpoint) = (cluster.nodes[2], ["--endpoint", "\(cluster.nodes[2].client)"])
+            cluster.insist("SET", "a:kept", "1", at: 2)
+            let hasWrite = Deadline(30).wait {
+                Set(cluster.nodes.map { cluster.status($0)?.shard("shard1")?.chosenUpTo }).count == 1
+            }
+            cluster.expect(hasWrite, "dc3 stays behind")
+            cluster.kill(Array(cluster.nodes.prefix(2)))
+            cluster.expect(Deadline(30).wait { cluster.status(last)?.shards.allSatisfy { $0.leader == nil } ?? false }, "a leader")
+            let saved = try cluster.decree(["backup", "--out", cluster.directory + "/backup"] + endpoint)
+            cluster.expect(saved.contains("may lack the last acknowledged writes"), saved)
+            let recover = ["recover", "--lost", "dc1,dc2"] + endpoint
+            cluster.expect(try cluster.decree(recover, endsWith: 78).contains("start it with this release first"), "no way out")
+            cluster.kill([last])
+            cluster.use(nil, for: last)
+            try cluster.start(last)
+            cluster.insist("PING", at: 2)
+            try cluster.decree(recover)
+            cluster.expect(cluster.insist("GET", "a:kept", at: 2).text == "1", "the write is missing")
+        }
+    }
+
     /// A downgrade is possible only from a backup. The old program says so, and does not change the files.
     private static func expectRefusal(by old: String, _ cluster: Cluster) throws {
         let node = cluster.nodes[0]

@@ -52,7 +52,8 @@ extension ClusterTests {
             guard cluster.waitUntilServing(seconds: 60) else { return }
             let balance = ["balance", "--config", cluster.configuration, "--apply"]
             try cluster.decree(balance)
-            cluster.expect(Set(["sa", "sb", "sc"].compactMap(cluster.leader)).count == 3, "one node leads several shards")
+            let isSpread = Deadline(30).wait { Set(["sa", "sb", "sc"].compactMap(cluster.leader)).count == 3 }
+            cluster.expect(isSpread, "one node leads several shards")
             try cluster.decree(balance + ["--split", "sa"])
             cluster.expect(cluster.leader(of: "sa-2") != nil, "the shard is not split")
             let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
@@ -80,8 +81,8 @@ extension ClusterTests {
             cluster.expect(get("/node.json").hasSuffix("401"), "no login is needed")
             cluster.expect(
                 get("/metrics", "watcher:secret").contains("decree_certificate_expiry_seconds{certificate=\"authority\"}"), "no metric")
-            let picture = get("/cluster.json", "watcher:secret")
-            cluster.expect(picture.contains("dc2's certificate expires in 19 days"), "the other node is not read: \(picture)")
+            let isRead = Deadline(30).wait { get("/cluster.json", "watcher:secret").contains("dc2's certificate expires in 19 days") }
+            cluster.expect(isRead, "the other node is not read: \(get("/cluster.json", "watcher:secret"))")
             cluster.expect(HTTPClient.get("/health", from: cluster.nodes[0].http) == nil, "plain HTTP is answered")
         }
     }

@@ -327,11 +327,10 @@ struct KeySenderTests {
         #expect(elements.map(\.value) == Array(repeating: [2], count: 30))
     }
 
-    /// A hold copies fewer than the 100 elements that follow it.
+    /// A hold copies 50 elements, and 100 more follow it.
     @Test(arguments: [true, false]) func aListThatOutrunsTheCopyIsHandedOverAnyway(isCapped: Bool) throws {
-        let move = try Move()
-        // Steps do not grow on such a link.
-        move.bytesPerMillisecond = 1
+        // No step is quick enough to grow.
+        let move = try Move(electionTimeout: .zero)
         var last: UInt8 = 0
         func subkeys() throws -> Set<ElementChange> {
             guard let id = try move.source.table.rows.collection(of: Self.key)?.id else { return [] }
@@ -409,7 +408,7 @@ private final class Move: TimingPort {
     /// Of the link to the receiver, which is then 100 ms away.
     var bytesPerMillisecond: Int64?
 
-    init(elementsAtOnce: Int = 10) throws {
+    init(elementsAtOnce: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
         let access = TransferAccess(
             write: { [unowned self] mutation, completion in
@@ -426,7 +425,7 @@ private final class Move: TimingPort {
             })
         var limits = ShardLimits()
         limits.movedElementsMax = elementsAtOnce
-        sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: .milliseconds(300))
+        sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: electionTimeout)
     }
 
     var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }

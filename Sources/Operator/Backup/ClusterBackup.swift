@@ -42,9 +42,9 @@ package struct ClusterBackup {
         finish(status, began: began)
     }
 
-    /// A backup of several shards that needs leaders has asked them. Any other takes what the nodes that answer have.
+    /// A backup that needs leaders has asked them for the logs that it fetches. Otherwise it takes what the nodes that answer have.
     private func incomplete(_ status: ClusterStatus) -> [String] {
-        needsLeaders && status.shardNames.count > 1 ? [] : status.shardNames.filter { status.leader(of: $0) == nil }
+        status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLog(of: $0)) }
     }
 
     private func finish(_ status: ClusterStatus, began: UInt64) {

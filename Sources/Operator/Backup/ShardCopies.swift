@@ -71,19 +71,11 @@ package final class ShardCopies {
     private func copySnapshot(of shard: StatusDocument.Shard) throws -> Copy {
         let snapshot: SnapshotDownload = try SnapshotDownload.copy(
             shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, medium.fileSystem,
-            began: { if needsLog(shard.name) { follow(shard.name, after: $0.slot, at: $0.node) } }, meanwhile: keepUp)
+            began: { if status.backupNeedsLog(of: shard.name) { follow(shard.name, after: $0.slot, at: $0.node) } }, meanwhile: keepUp)
         return Copy(shard: shard, cut: snapshot.slot)
     }
 
     // MARK: Logs
-
-    /// A release without `DECREE LOG` keeps its groups below the level of transactions across shards.
-    private func needsLog(_ shard: String) -> Bool {
-        let isNew: Bool = status.replicas(of: shard).allSatisfy {
-            $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue
-        }
-        return status.shardNames.count > 1 && (isNew || status.takesTransactions(shard))
-    }
 
     private func follow(_ shard: String, after slot: Slot, at node: String) {
         // A node that has not answered may be back, and lead.
@@ -153,6 +145,12 @@ package final class ShardCopies {
 extension ClusterStatus {
     func replicas(of shard: String) -> [(node: Answer, replica: StatusDocument.Shard)] {
         nodes.compactMap { node in replica(of: shard, on: node.name).flatMap { $0.hasReplica ? (node, $0) : nil } }
+    }
+
+    /// A release without `DECREE LOG` keeps its groups below the level of transactions across shards.
+    func backupNeedsLog(of shard: String) -> Bool {
+        let isNew: Bool = replicas(of: shard).allSatisfy { $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue }
+        return shardNames.count > 1 && (isNew || takesTransactions(shard))
     }
 
     fileprivate func takesTransactions(_ shard: String) -> Bool {

@@ -1,6 +1,7 @@
 package import ClusterFile
 import Foundation
 import Node
+import Paxos
 import RESP
 import Sharding
 
@@ -33,6 +34,9 @@ package struct MajorityRecovery {
             \.name)
         if let other = voting.first(where: { $0 != survivor.node }) {
             throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
+        }
+        guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue else {
+            throw .configuration("\(survivor.node) runs decree \(survivor.version), which can't recover: start it with this release first")
         }
         // Whether these have keys shows only in the tables.
         let cluster: ClusterDescription? = try? MapChange.cluster(of: survivor.node, status, access)
