@@ -19,8 +19,8 @@ final class FeatureLevelGate {
     private let timeMax: TimeSpan
     private var waiting: [(level: UInt16, until: Instant, waiting: Waiting)] = []
     private var firstLedAt: Instant?
-    /// See `Group.isBeginning`.
-    var isBeginning: () -> Bool = { false }
+    /// See `Group.isBeginning`. It lasts until the level rises, also while a member is added whose start is not known yet.
+    private var isBeginning: Bool = false
 
     init(timing: any TimingPort, waitingMax: Int, timeMax: TimeSpan) {
         self.timing = timing
@@ -58,7 +58,8 @@ final class FeatureLevelGate {
     }
 
     /// Once the level is settled, returns the commands that it allows and refuses the others. Also refuses those that have timed out.
-    func ready(_ status: GroupStatus) -> [Waiting] {
+    func ready(_ status: GroupStatus, isBeginning: @autoclosure () -> Bool) -> [Waiting] {
+        self.isBeginning = status.level == .first && status.isBootstrapped && (self.isBeginning || isBeginning())
         if firstLedAt == nil, status.leader != nil { firstLedAt = timing.now }
         while let first = waiting.first, timing.now >= first.until {
             waiting.removeFirst().waiting.completion(.failed(.unavailable("no leader was reached in time: nothing happened")))
@@ -74,8 +75,5 @@ final class FeatureLevelGate {
     func removeAll() -> [(ServiceReply) -> Void] { exchange(&waiting, with: []).map(\.waiting.completion) }
 
     /// A router takes `below(.third)` to mean that older nodes are in the cluster, and gives up atomicity across shards.
-    private func refusal(_ level: UInt16) -> ServiceReply {
-        guard level >= FeatureLevel.third.rawValue, isBeginning() else { return .failed(.below(FeatureLevel(rawValue: level))) }
-        return .failed(.unavailable("a new shard takes this command once all its replicas have answered its leader: nothing happened"))
-    }
+    private func refusal(_ level: UInt16) -> ServiceReply { .failed(isBeginning ? .beginning : .below(FeatureLevel(rawValue: level))) }
 }

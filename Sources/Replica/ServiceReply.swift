@@ -23,7 +23,7 @@ package enum ServiceReply: Hashable, Sendable {
         switch self {
         case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
         case .outcome: KeyTransfers()
-        case .failed(let failure): failure == .below(.replicatedSettings) ? KeyTransfers() : nil
+        case .failed(let failure): failure == .below(.replicatedSettings) || failure == .beginning ? KeyTransfers() : nil
         }
     }
 }
@@ -52,6 +52,9 @@ package enum ServiceFailure: Hashable, Sendable {
     }
 
     package static let replicaRemoved: ServiceFailure = .unavailable("this node's replica has just been removed: nothing happened")
+
+    static let beginning: ServiceFailure = .unavailable(
+        "a new shard takes this command once all its replicas have answered its leader: nothing happened")
 
     /// The group has not reached this level.
     package static func below(_ level: FeatureLevel) -> ServiceFailure {

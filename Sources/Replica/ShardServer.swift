@@ -88,7 +88,6 @@ package final class ShardServer: CommandExecutor {
         backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
         replica.onAnswer = { [unowned self] in if !watches.takes($0), !keyLists.takes($0), !backups.takes($0) { answer($0) } }
-        levelGate.isBeginning = { [replica] in replica.group.isBeginning }
         clients.onChanges = { [unowned self] in onChanges($0) }
         if let range = settings.firstRange {
             claim = RangeClaim(KeyBounds(range), isAwaited: settings.shard.source != nil, replica) { [unowned self] in
@@ -246,7 +245,9 @@ package final class ShardServer: CommandExecutor {
         claim?.tick()
         transactions.tick(isLeader: replica.status.leads != nil)
         updateChangeReporting()
-        for (command, completion) in levelGate.ready(replica.status) { execute(command, isLocal: false, completion: completion) }
+        for (command, completion) in levelGate.ready(replica.status, isBeginning: replica.group.isBeginning) {
+            execute(command, isLocal: false, completion: completion)
+        }
         snapshots.leads(replica.status.leads != nil)
         deliverLocal()
         procedures?.tick()

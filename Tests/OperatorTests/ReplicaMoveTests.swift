@@ -26,10 +26,10 @@ import Testing
 
     private let nodes = ["a", "b", "c", "d"]
 
-    private func cluster(_ placement: String) throws -> ClusterDescription {
+    private func cluster(_ placement: String, _ settings: String = "") throws -> ClusterDescription {
         let lines = nodes.enumerated().map { "  \($1): { datacenter: D\($0), peer: \"h:\($0 + 1)\", client: \"h:\($0 + 11)\" }\n" }
-        let file = "cluster: demo\nnodes:\n\(lines.joined())shards: { s: { keys: '*', \(placement) } }"
-        return try ClusterFile.parse(file, file: "cluster.yaml")
+        let file = "cluster: demo\nnodes:\n\(lines.joined())shards: { s: { keys: 's*', \(placement) }, t: { keys: 't*' } }"
+        return try ClusterFile.parse(file + settings, file: "cluster.yaml")
     }
 
     private func status(_ replicas: [String: Replica]) throws -> ClusterStatus {
@@ -128,6 +128,21 @@ import Testing
         #expect(try moved.delay(status(["d": Replica()])) != nil)
         #expect(try moved.delay(status(["a": restored, "b": follower])) == nil)
         #expect(try FirstMembers(from: running, to: running).delay(status(["a": restored])) == nil)
+    }
+
+    /// Its first members would wait for ever until that node has no replica.
+    @Test func aNewShardLeavesNoReplicaBehindBeforeItHasBegun() throws {
+        let added = "\nadded: [s]"
+        let moved = FirstMembers(from: try cluster("nodes: [a, b, c]", added), to: try cluster("nodes: [a, b, d]", added))
+        let unborn = Replica(role: "unborn")
+        #expect(try moved.delay(status(["a": unborn, "c": unborn])) != nil)
+        #expect(try moved.delay(status(["a": unborn, "b": unborn])) == nil)
+    }
+
+    @Test func aNodeThatWasNotRestoredIsNamedAsTheCause() throws {
+        let restored = Replica(role: "unborn", chosen: 9)
+        let diagnosis = ClusterDiagnosis(try status(["a": restored, "b": restored, "c": Replica(role: "unborn")]))
+        #expect(diagnosis.findings(downSince: nil).first?.text == "s can't begin: its nodes were not all restored from the same backup.")
     }
 
     @Test func aWitnessBecomesFullBeforeAFullReplicaGoes() throws {

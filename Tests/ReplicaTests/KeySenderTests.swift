@@ -159,7 +159,8 @@ struct KeySenderTests {
 
     /// Clients add more in each step than a step copies, unless the sender holds them back.
     @Test(arguments: [false, true]) func writersThatAreFasterThanTheCopyAreSlowedDown(isOneList: Bool) throws {
-        let move = try Move()
+        // Steps that grow would outrun this list by themselves.
+        let move = try isOneList ? Move(electionTimeout: .zero) : Move()
         var number = 0
         func write() throws {
             number += 1
@@ -256,8 +257,8 @@ struct KeySenderTests {
     }
 
     /// Short elements never fill a step's bytes.
-    @Test(arguments: [(100_000, 50...60), (nil, 200...210)] as [(Int64?, ClosedRange<UInt64>)])
-    func stepsOfShortElementsGrowWithTheDistance(bytesPerMillisecond: Int64?, steps: ClosedRange<UInt64>) throws {
+    @Test(arguments: [(100_000, 30...45), (nil, 55...70), (1, 200...210)] as [(Int64?, ClosedRange<UInt64>)])
+    func stepsOfShortElementsGrowUnlessTheyAreSlow(bytesPerMillisecond: Int64?, steps: ClosedRange<UInt64>) throws {
         let move = try Move()
         move.bytesPerMillisecond = bytesPerMillisecond
         try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 2_000)))

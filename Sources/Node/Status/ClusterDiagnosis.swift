@@ -5,6 +5,7 @@ package struct ClusterDiagnosis {
     /// What one replica or shard shows. Equal ones have the same cause.
     private enum Symptom: Hashable {
         case bootstrapping(awaited: [String])
+        case twoOrigins
         case noLeader
         case twoHistories(nodes: [[String]])
         case noRoom
@@ -84,7 +85,8 @@ package struct ClusterDiagnosis {
         let isStalled: Bool = all.contains { $0.replica.stall != nil }
         let isLost: Bool = !isLed && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
-            note(.bootstrapping(awaited: waiting.replica.waitingFor))
+            let differs: Bool = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
+            note(differs ? .twoOrigins : .bootstrapping(awaited: waiting.replica.waitingFor))
         } else if isLost {
             withoutMajority.append(name)
             missing.formUnion(absent)
@@ -144,6 +146,11 @@ package struct ClusterDiagnosis {
                     .failure,
                     "\(names) \(verb("do")) not serve yet: \(isOne ? "it waits" : "they wait") for \(awaited.joined(separator: ", ")).",
                     "Start all nodes: a new cluster begins once they have reached each other."
+                )
+            case .twoOrigins:
+                (
+                    .failure, "\(names) can't begin: \(its) nodes were not all restored from the same backup.",
+                    "Stop the nodes, and restore the same backup into an empty directory for each."
                 )
             case .noLeader:
                 (

@@ -139,6 +139,10 @@ package struct ClusterChange {
     private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
         let move = ReplicaMove(shard, of: cluster, status)
         guard Set(move.present) != Set(move.wanted), !move.present.isEmpty else { return }
+        let level: UInt16 = status.replicas(of: shard.name).compactMap(\.replica.featureLevel).max() ?? 1
+        for node in status.nodes.compactMap(\.status) where move.wanted.contains(node.node) && node.supportedFeatureLevel ?? 1 < level {
+            throw .configuration("\(shard.name) can't move to \(node.node), which runs decree \(node.version): upgrade that node first")
+        }
         func datacenters(_ names: [String]) -> Set<String> { Set(names.compactMap { cluster.node(named: $0)?.datacenter }) }
         if let only = datacenters(move.wanted).first, datacenters(move.wanted).count == 1, datacenters(move.present).count > 1 {
             throw .configuration(

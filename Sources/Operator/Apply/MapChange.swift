@@ -38,8 +38,8 @@ struct MapChange {
                 try Self.cluster(of: node, ClusterStatus.gather(file.cluster, access), access)
             }
         let status = Self.status(file.cluster, running, access)
-        // An earlier release would refuse the further lines.
-        if status.nodes.allSatisfy({ $0.status.map { $0.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue } ?? true }) {
+        // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
+        if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {
             file = try FileMemory.add(of: running, to: given, name: path)
         }
         self.file = file
@@ -211,5 +211,15 @@ extension ClusterStatus {
             return "\(shard.name) would lose its majority while \(node) starts again: bring \(away.joined(separator: ", ")) back first"
         }
         return nil
+    }
+}
+
+extension ClusterStatus {
+    /// A node that does not answer shows only in the level of its groups. A new group is never at the second level.
+    fileprivate var showsEarlierRelease: Bool {
+        withMap.nodes.compactMap(\.status).contains { node in
+            node.supportedFeatureLevel ?? 0 < FeatureLevel.third.rawValue
+                || node.shards.contains { $0.featureLevel == FeatureLevel.replicatedSettings.rawValue && !$0.voters.allSatisfy(answers) }
+        }
     }
 }

@@ -37,6 +37,8 @@ package final class KeySender {
     /// Nil if no transfer has begun, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?
     private(set) var copiedCount = 0
+    /// Of the collections that take several steps.
+    private(set) var copiedElementCount: Int = 0
     /// Why the keys can't move.
     package private(set) var refusal: CommandFailure?
     private(set) var isRunning = false
@@ -436,6 +438,7 @@ package final class KeySender {
         hasReadChangedKeys = false
         readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: ElementRange.all.upper), $0.limit) }) { [self] found in
             for (part, elements) in zip(parts, found) {
+                copiedElementCount += elements.count
                 collections.advance(
                     part.id, by: elements.count, to: elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil)
                 outbox.append(elements.map { .init(subkey: $0.subkey, value: $0.value) }, of: part.key, partBytesMax: bytesAtOnce)

@@ -15,6 +15,9 @@ struct StepSize {
     /// A step may have the usual size for each such part of its round trip.
     private static let spacing: TimeSpan = .milliseconds(20)
     private static let factorMax: Int = 16
+    /// What elements cost depends on the machine. Steps of them also grow once they have mostly taken less than half of `spacing`.
+    private static let cheapStepsMin: Int = 16
+    private var cheapStepCount: Int = 0
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         self.limits = limits
@@ -29,21 +32,20 @@ struct StepSize {
         let base = min(quickest ?? time, time)
         quickest = base
         let isSmallForDistance: Bool = Int64(2 * factor) <= base.nanoseconds / Self.spacing.nanoseconds
+        // Only a full step shows that a larger one would be in time. A step keeps room for up to four times the elements that it finds.
+        var count: Int = 0
+        for case .elements(_, let elements) in rows { count += elements.count }
+        let isFullOfElements: Bool = 4 * count >= elementCount
+        let isFull: Bool = isFullOfElements || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
+        if isFullOfElements { cheapStepCount = time < base + Self.spacing / 2 ? cheapStepCount + 1 : max(cheapStepCount - 1, 0) }
         if time > base + timeMax {
-            factor = max(factor / 2, 1)
-        } else if clientsWait || isSmallForDistance, time < base + timeMax / 2, isFull(rows) {
-            factor = min(2 * factor, Self.factorMax)
+            (factor, cheapStepCount) = (max(factor / 2, 1), 0)
+        } else if clientsWait || isSmallForDistance || cheapStepCount >= Self.cheapStepsMin, time < base + timeMax / 2, isFull {
+            (factor, cheapStepCount) = (min(2 * factor, Self.factorMax), 0)
         }
     }
 
-    /// Only a full step shows that a larger one would be in time. A step keeps room for up to four times the elements that it finds.
-    private func isFull(_ rows: [TransferredRow]) -> Bool {
-        var count: Int = 0
-        for case .elements(_, let elements) in rows { count += elements.count }
-        return 4 * count >= elementCount || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
-    }
-
-    mutating func reset() { factor = 1 }
+    mutating func reset() { (factor, cheapStepCount) = (1, 0) }
 }
 
 /// How many keys or elements one step of a split reads, so that they take about `bytesAtOnce`.
