@@ -1,5 +1,6 @@
 import Processes
 import Foundation
+import RESP
 import Testing
 
 extension ClusterTests {
