@@ -197,7 +197,8 @@ final class ProcedureRun {
     private func outcome(of write: any WriteOperation) throws(RequestError) -> Outcome {
         try begin(.mutation(.write(write)))
         let write = Redelivery.counted(in: write.anchored(at: time), atLevel: source.featureLevel)
-        let command = Command.mutation(.write(write))
+        let mutation: Mutation = .write(write)
+        let command = Command.mutation(mutation)
         if let computed = write as? any ComputedWrite { return try outcome(ofEffects: computed) }
         guard write.code.level <= source.featureLevel else {
             throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
@@ -214,7 +215,7 @@ final class ProcedureRun {
         let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows) }
         if write.isFlush { deletesAll = true }
         if case .failed = outcome { return outcome }
-        mutations.append(.write(write))
+        mutations.append(mutation)
         effectByteCount += command.byteCount
         try checkMemory(outcome.byteCount)
         return outcome
