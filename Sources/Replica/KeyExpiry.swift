@@ -141,7 +141,7 @@ final class KeyExpiry {
         // The command may depend on a key that has expired since the logged time.
         if let next = term.nextExpiry, term.loggedTime < max(next, 1), next <= time { logTime(removing: []) }
         if needsTime {
-            Redelivery.count(in: &command, atLevel: level.rawValue)
+            Corrections.apply(to: &command, atLevel: level.rawValue)
             SessionCommand.write(time: time, into: &command)
             term.loggedTime = max(term.loggedTime, time)
         }

@@ -196,7 +196,7 @@ final class ProcedureRun {
 
     private func outcome(of write: any WriteOperation) throws(RequestError) -> Outcome {
         try begin(.mutation(.write(write)))
-        let write = Redelivery.counted(in: write.anchored(at: time), atLevel: source.featureLevel)
+        let write = Corrections.applied(to: write.anchored(at: time), atLevel: source.featureLevel)
         let mutation: Mutation = .write(write)
         let command = Command.mutation(mutation)
         if let computed = write as? any ComputedWrite { return try outcome(ofEffects: computed) }

@@ -19,6 +19,8 @@ package struct SetString: WriteOperation {
         var condition: Condition = .always
         var returnsPrevious: Bool = false
         var timeToLive: TimeToLive?
+        /// `KEEPTTL` also holds where the key was a collection. Release 0.2.0 drops that TTL, so this needs feature level 3.
+        var keepsAnyTTL: Bool = false
     }
 
     private indirect enum Box: Equatable { case options(Options) }
@@ -44,6 +46,14 @@ package struct SetString: WriteOperation {
     package var returnsPrevious: Bool { options.returnsPrevious }
     /// Nil has the effect of `unlimited`, in a shorter entry that needs no time.
     package var timeToLive: TimeToLive? { options.timeToLive }
+
+    /// The same write as feature level 3 has it. Nil without `KEEPTTL`.
+    package var keepingAnyTTL: SetString? {
+        guard timeToLive == .unchanged else { return nil }
+        var set: SetString = self
+        set.options.keepsAnyTTL = true
+        return set
+    }
 
     package static let commands: [DataCommand] = [
         DataCommand(
@@ -97,7 +107,11 @@ package struct SetString: WriteOperation {
 
     private static let previous: ReplyForm = ReplyForm { if case .set(_, let previous) = $0 { .string(previous) } else { nil } }
 
-    package var code: OperationCode { box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(19, hasTime: true) }
+    package static let kindWithTTL: UInt8 = 19
+
+    package var code: OperationCode {
+        box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsAnyTTL ? 3 : 2, hasTime: true)
+    }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
     package var erased: AnyWrite { .set(self) }
     package var briefKey: Key? { key }
@@ -111,7 +125,7 @@ package struct SetString: WriteOperation {
             coder.timeToLive(&timeToLive)
             options.timeToLive = timeToLive
         }
-        // The two lowest bits are the condition, and the next one asks for the previous value.
+        // The two lowest bits are the condition. The next one asks for the previous value, and the fourth is `keepsAnyTTL`.
         var (flags, expected): (UInt8, Bytes) =
             switch options.condition {
             case .always: (0, [])
@@ -120,13 +134,15 @@ package struct SetString: WriteOperation {
             case .ifEqual(let expected): (3, expected)
             }
         if options.returnsPrevious { flags |= 4 }
+        if options.keepsAnyTTL { flags |= 8 }
         coder.number(&flags)
-        coder.require(flags < 8, "the flags of a set")
+        coder.require(flags < (options.timeToLive == .unchanged ? 16 : 8), "the flags of a set")
         if flags & 3 == 3 { coder.string(&expected) }
         coder.string(&value)
         guard flags != 0 || box != nil else { return }
         options.condition = flags & 3 == 0 ? .always : flags & 3 == 1 ? .ifAbsent : flags & 3 == 2 ? .ifPresent : .ifEqual(expected)
         options.returnsPrevious = flags & 4 != 0
+        options.keepsAnyTTL = flags & 8 != 0
         self.options = options
     }
 
@@ -142,7 +158,9 @@ package struct SetString: WriteOperation {
             case .ifEqual(let expected): try (options.returnsPrevious ? previous : rows.value(of: key)) == expected
             }
         if isApplied {
-            if let expiry = (options.timeToLive ?? .unlimited).expiry(at: rows.time) {
+            if options.keepsAnyTTL, let instant = try rows.state(of: key)?.expiresAt {
+                try rows.put(key, value, expiry: .at(instant), slot: context.slot)
+            } else if let expiry = (options.timeToLive ?? .unlimited).expiry(at: rows.time) {
                 try rows.put(key, value, expiry: expiry, slot: context.slot)
             } else {
                 _ = try rows.remove(key)

@@ -57,7 +57,10 @@ struct SetStringsWithTTL: WriteOperation {
     func events(for key: Key) -> [KeyEvent] { set(SetStrings.Pair(key: key)).events(for: key) }
     func text(_ quoted: Quoting) -> String { "MSETEX " + quoted(pairs.map(\.key)) }
 
-    private func set(_ pair: SetStrings.Pair) -> SetString { SetString(key: pair.key, value: pair.value, timeToLive: timeToLive) }
+    private func set(_ pair: SetStrings.Pair) -> SetString {
+        let set: SetString = SetString(key: pair.key, value: pair.value, timeToLive: timeToLive)
+        return set.keepingAnyTTL ?? set
+    }
 }
 
 extension SetStringsWithTTL: SlicedWrite {

@@ -27,7 +27,7 @@ final class SpanningCommand {
 
     init(_ command: Command, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
         // Every participant has feature level 3.
-        self.command = Redelivery.counted(in: command)
+        self.command = Corrections.applied(to: command)
         (self.coordinator, self.completion, deadline) = (coordinator, completion, coordinator.clock.now() + coordinator.requestTimeout)
         (keys, concernsAllKeys) = (Set(command.usedKeys), command.concernsAllKeys)
     }

@@ -1,26 +1,27 @@
 package import Commands
 import Rows
 
-/// From feature level 3 on, a consumer that reads its pending entries gets them delivered again (`GroupRead.countsRedelivery`).
+/// Writes that feature level 3 carries out as Redis does, and release 0.2.0 does not: a consumer that reads its pending entries gets them delivered again
+/// (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingAnyTTL`).
 ///
 /// Clients never ask for that, and the leader changes their command. Only the leader knows the level for certain: the client's node may have no replica
 /// of the shard, or run release 0.2.0.
-package enum Redelivery {
+package enum Corrections {
     package static let neededLevel: UInt16 = 3
 
     /// What a group at this feature level carries out for `write`.
-    package static func counted(in write: any WriteOperation, atLevel level: UInt16) -> any WriteOperation {
+    package static func applied(to write: any WriteOperation, atLevel level: UInt16) -> any WriteOperation {
         level >= neededLevel ? replacement(of: write) ?? write : write
     }
 
     /// The same for any command, at the needed level.
-    package static func counted(in command: Command) -> Command {
+    package static func applied(to command: Command) -> Command {
         if case .mutation(let mutation) = command, let replaced = replacement(of: mutation) { .mutation(replaced) } else { command }
     }
 
     /// The same for a `SessionCommand` in its byte form.
-    package static func count(in bytes: inout [UInt8], atLevel level: UInt16) {
-        guard level >= neededLevel, mayReadGroup(bytes), let command = try? SessionCommand(bytes: bytes),
+    package static func apply(to bytes: inout [UInt8], atLevel level: UInt16) {
+        guard level >= neededLevel, mayNeedOne(bytes), let command = try? SessionCommand(bytes: bytes),
             let mutation = replacement(of: command.mutation)
         else { return }
         bytes =
@@ -31,20 +32,22 @@ package enum Redelivery {
     }
 
     /// Spares most commands the decoding. The offsets are those of `SessionCommand`.
-    private static func mayReadGroup(_ bytes: [UInt8]) -> Bool {
+    private static func mayNeedOne(_ bytes: [UInt8]) -> Bool {
         guard bytes.count > 3 else { return false }
         guard !SessionCommand.hasLongKey(bytes) else { return true }
         let rest = bytes.dropFirst(36 + (Int(bytes[2]) << 8 | Int(bytes[3])))
         let operation = GroupRead.number
         return switch Mutation.Kind(rawValue: bytes[1]) {
         case .collection: rest.first == operation
-        case .transaction: rest.contains(operation)
-        default: false
+        case .transaction: rest.contains { $0 == operation || $0 == SetString.kindWithTTL }
+        // The first operand is the form of the TTL, and 1 is `KEEPTTL`.
+        default: bytes[1] == SetString.kindWithTTL && rest.first == 1
         }
     }
 
-    /// Nil if it reads no pending entries.
-    private static func replacement(of write: any WriteOperation) -> GroupRead? {
+    /// Nil if it needs no correction.
+    private static func replacement(of write: any WriteOperation) -> (any WriteOperation)? {
+        if type(of: write) == SetString.self { return (write as? SetString)?.keepingAnyTTL }
         guard var read = write as? GroupRead, read.readsPending else { return nil }
         read.countsRedelivery = true
         return read

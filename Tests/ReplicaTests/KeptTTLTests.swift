@@ -1,0 +1,39 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Testing
+
+/// `SET … KEEPTTL` replaces a key that is no string.
+@Suite struct KeptTTLTests {
+    private func expiry(after mutation: Mutation, at level: FeatureLevel) throws -> Outcome? {
+        let shard = try LoneShard(supportedLevel: level)
+        shard.run()
+        _ = shard.ask(.request("SADD key member"))
+        _ = shard.ask(.request("PEXPIREAT key 4200000000000"))
+        _ = shard.ask(mutation)
+        let reply = shard.ask(.transaction(Transaction(conditions: [], commands: [.query(.request("PEXPIRETIME key"))])))
+        return if case .outcome(.transaction(let outcomes?))? = reply { outcomes.first } else { nil }
+    }
+
+    @Test(arguments: ["SET key value KEEPTTL", "SET key value XX KEEPTTL", "MSETEX 1 key value KEEPTTL"])
+    func theTTLStays(request: String) throws {
+        let kept = try #require(try expiry(after: .request("SADD key other"), at: .third))
+        #expect(try expiry(after: .request("SET key value"), at: .third) != kept)
+        #expect(try expiry(after: .request(request), at: .third) == kept)
+        let transaction = Transaction(conditions: [], commands: [.mutation(.request(request))])
+        #expect(try expiry(after: .transaction(transaction), at: .third) == kept)
+    }
+
+    @Test func belowTheLevelItIsLostAsAtReplicasOfTheReleaseBefore() throws {
+        let lost = try #require(try expiry(after: .request("SET key value"), at: .replicatedSettings))
+        #expect(try expiry(after: .request("SET key value KEEPTTL"), at: .replicatedSettings) == lost)
+    }
+
+    @Test func theCorrectedWriteNeedsItsLevel() {
+        let write = Corrections.applied(to: SetString(key: [1], timeToLive: .unchanged), atLevel: 3)
+        let bytes = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .write(write)).bytes
+        #expect(SessionCommand.isReadable(bytes, atLevel: 3) && !SessionCommand.isReadable(bytes, atLevel: 2))
+    }
+}
