@@ -42,6 +42,8 @@ final class BlockedCommand {
     private var hasLeft: Bool = false
     /// The last IDs of `XREAD` are not known yet.
     private var isResolving: Bool = false
+    /// Nothing was there at the timeout but a key of another type. The leader's answer decides between an error and null.
+    private var awaitsVerdict: Bool = false
     /// The ACLs no longer allow the command.
     private var refusal: RequestError?
 
@@ -100,6 +102,7 @@ final class BlockedCommand {
             isQueued = false
             guard !isPerforming else { return }
             switch reply {
+            case .outcome(.integer(0)) where awaitsVerdict: end(with: .outcome(Self.nothing))
             case .outcome(.integer(0)):
                 wait.hasWaited = true
                 enqueue()
@@ -117,16 +120,20 @@ final class BlockedCommand {
         let question = Transaction(conditions: [], commands: [.query(.read(waited)), .query(.read(wait))])
         gateway.service.execute(.command(.query(.transaction(question)))) { [self] reply in
             guard !isOver, !isPerforming else { return }
-            guard case .outcome(.transaction(let outcomes?)) = reply, case .integers(let counts)? = outcomes.first else {
-                return end(with: reply)
-            }
-            let hasElements = counts.contains { $0 != 0 }
-            // Another kind of value is an error only if it was there when the client came. The leader's answer says so, and may be on the way.
-            guard hasElements || outcomes.last != outcomes.first else { return end(with: .outcome(Self.nothing)) }
-            deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceTime) { [self] in
-                if hasElements { perform() } else if !isPerforming { end(with: .outcome(Self.nothing)) }
-            }
+            guard case .outcome(.transaction(let outcomes?)) = reply, case .integers(let counts)? = outcomes.first,
+                case .integers(let firstCounts)? = outcomes.last
+            else { return end(with: reply) }
+            guard counts.contains(where: { $0 != 0 }) else { return askVerdict(on: zip(keys, firstCounts).filter { $1 == nil }.map(\.0)) }
+            deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.graceTime) { [self] in perform() }
         }
+    }
+
+    /// A key of another type is an error only if it was there when the client came. The leader's answer to the wait says so. It is either on
+    /// the way, or the leader gives it when the client stops waiting.
+    private func askVerdict(on keys: [Key]) {
+        guard !keys.isEmpty, !wait.hasWaited else { return end(with: .outcome(Self.nothing)) }
+        awaitsVerdict = true
+        gateway.service.execute(.command(.query(.read(StopAwaiting(keys: keys, arrival: wait.arrival))))) { _ in }
     }
 
     private func perform() {

@@ -54,13 +54,16 @@ import Testing
         #expect(["*-1\r\n", "$-1\r\n"].contains(try client.received()))
     }
 
-    @Test func aShortTimeoutDoesNotHideAnotherKindOfValue() throws {
+    /// However late the leader says whether the key had that type when the client came.
+    @Test(arguments: [true, false]) func aShortTimeoutDoesNotHideAnotherKindOfValue(wasThere: Bool) throws {
         let client = try timedOut("BLPOP sorted 0.001", hasData: true)
         client.service.answer(1)
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
         #expect(try client.received() == "")
-        client.service.replies = [.outcome(.integer(1))]
-        for _ in 0..<2 { client.service.answer() }
-        #expect(try client.received().hasPrefix("-WRONGTYPE"))
+        try #require(client.service.waitingCount == 2)
+        client.service.replies = [.outcome(.integer(wasThere ? 1 : 0))]
+        for _ in 0..<(wasThere ? 3 : 2) { client.service.answer() }
+        #expect(try client.received().hasPrefix(wasThere ? "-WRONGTYPE" : "*-1"))
     }
 
     /// The leader gives no turn while it keeps the element for a client that came earlier.

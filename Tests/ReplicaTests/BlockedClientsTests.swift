@@ -61,6 +61,16 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
+    @Test func aClientThatLeavesAtOnceHearsOfAKeyOfAnotherType() throws {
+        let clients = try Clients()
+        clients.wait(1, for: "q")
+        clients.run("SADD q 1")
+        clients.arrive(2, for: ["q"])
+        clients.leave(2, "q")
+        clients.leave(1, "q")
+        #expect(clients.told == [2])
+    }
+
     @Test func aClientThatComesWithAnElementOvertakesNoOther() throws {
         let clients = try Clients()
         // The first write opens a session, in a batch of its own.

@@ -42,7 +42,7 @@ final class BlockedClients {
         // A client that asks again has not got its element.
         release(command.keys, of: waiter.client)
         lines.insert(waiter)
-        if !command.hasWaited { newcomers.append(waiter) }
+        if waiter.isNew { newcomers.append(waiter) }
         check()
     }
 
@@ -58,11 +58,11 @@ final class BlockedClients {
         for key in keys where reservations.end(key, for: client) { lines.recheck(key: key) }
     }
 
-    /// If the client is not woken and still waits, its node asks again.
+    /// If the client is not woken and still waits, its node asks again. It then ignores keys of another type, so a new one is always woken.
     private func answer(_ waiter: Waiter, isWoken: Bool) {
         guard !waiter.isGone else { return }
         lines.remove(waiter)
-        loopback.send(.answer(token: waiter.id.token, .integer(isWoken ? 1 : 0)), to: waiter.id.node)
+        loopback.send(.answer(token: waiter.id.token, .integer(isWoken || waiter.isNew ? 1 : 0)), to: waiter.id.node)
     }
 
     private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeader), to: id.node) }
@@ -142,6 +142,7 @@ final class BlockedClients {
             for waiter in new where waiter.questions.contains(where: { answers[$0.ofNewcomer] == .some(nil) }) {
                 answer(waiter, isWoken: true)
             }
+            for waiter in new { waiter.isNew = false }
             check()
         }
     }

@@ -17,9 +17,11 @@ final class Waiter {
     let questions: [AwaitElements]
     let until: Instant
     fileprivate(set) var isGone: Bool = false
+    /// The client has just come, and the leader has yet to see that its keys have no other type.
+    var isNew: Bool
 
     init(_ id: QueryID, _ command: AwaitElements, until: Instant) {
-        (self.id, self.until) = (id, until)
+        (self.id, self.until, isNew) = (id, until, !command.hasWaited)
         client = Client(node: id.node, arrival: command.arrival)
         questions = command.keys.indices.map { index in
             var awaited = command.awaited
