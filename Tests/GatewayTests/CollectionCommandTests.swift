@@ -372,6 +372,8 @@ private let exchanges: [Exchange] = [
     Exchange("XADD x MAXLEN = 2 7-2 a 1", "$3\r\n7-2\r\n"),
     Exchange("XADD x MAXLEN ~ 2 7-3 a 1", "$3\r\n7-3\r\n"),
     Exchange("XADD x MAXLEN 2 LIMIT 1 7-4 a 1", "-ERR syntax error, LIMIT cannot be used without the special ~ option\r\n"),
+    Exchange("XSETID x 100-1 MAXDELETEDID 50-0", "+OK\r\n"),
+    Exchange("XSETID x 40-0", "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n"),
     Exchange("XSETID x 100-1", "+OK\r\n"),
     Exchange(
         "XSETID x 200-1 ENTRIESADDED 0", "-ERR The entries_added specified in XSETID is smaller than the target stream length\r\n"),
