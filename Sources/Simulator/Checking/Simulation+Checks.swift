@@ -7,6 +7,9 @@ import Sharding
 
 /// The checks at the end of every run. What has to hold all the time is checked where it happens.
 extension Simulation {
+    /// How much too slow a node's clock may have been in this run.
+    var clockErrorPerMille: Int64 { clocksKeptBoundSince == .zero ? 20 : 310 }
+
     func check(beforeEach prepare: (_ ordinal: Int) -> Void) {
         for ordinal in cluster.shards.indices {
             prepare(ordinal)
@@ -26,7 +29,7 @@ extension Simulation {
             problems += calls.effects(of: servers(ofShard: ordinal).flatMap { chosen[$0].effective() })
             problems += calls.localReads(
                 stalenessMax: cluster.settings.stalenessMax + (options.scenario?.unseenTime ?? .zero),
-                clockErrorPerMille: clocksKeptBoundSince == .zero ? 20 : 310)
+                clockErrorPerMille: clockErrorPerMille)
             problems += calls.linearizability()
             problems += expiryProblems(ofShard: ordinal)
             // Whole nodes have `JobWorkload` instead.

@@ -46,25 +46,27 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens, pipelines, crossings
+    case spans, tokens, pipelines, crossings, ageing
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
     /// Tests and planted bugs name lower seeds.
     private static let firstCrossingSeed: UInt64 = 30_000
+    private static let firstAgeingSeed: UInt64 = 50_000
 
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
         let weighted: [WorkloadKind] =
             [.appends, .jobs, .jobs, .spans, .spans, .tokens]
-            + allCases.filter { $0 != .values && $0 != .sizes && $0 != .bulk && $0 != .pipelines && $0 != .crossings }
+            + allCases.filter { ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing].contains($0) }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let seed: UInt64 = run.simulation.options.seed
-        let kinds =
+        var kinds: [WorkloadKind] =
             [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
             + (run.simulation.limits.shard.stepWorkMax < 1000 ? [.bulk] : [])
             + (seed >= ClusterPlan.firstRecentSeed && random.isTrue(perMille: 300) ? [.pipelines] : [])
             + (seed >= firstCrossingSeed && random.isTrue(perMille: 600) ? [.crossings] : [])
+        if seed >= firstAgeingSeed, seed % 5 < 2 { kinds.append(.ageing) }
         let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
@@ -95,6 +97,7 @@ enum WorkloadKind: String, CaseIterable {
         case .spans: SpanningWorkload(space, variant: variant)
         case .tokens: TokenWorkload(space, variant: variant)
         case .pipelines: PipelineWorkload(space, variant: variant)
+        case .ageing: AgeingWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }
     }
