@@ -31,7 +31,7 @@ final class Replica {
     let proposals: ProposalQueue
     var sessions: SessionOrder = SessionOrder()
     private var pacing: ProposalPacing = ProposalPacing()
-    private var steps: StepPacing = StepPacing()
+    private var steps: StepPacing
     let log: ReplicaLog
     private var feed: TableFeed
     private(set) var reads: ReadQueue = ReadQueue()
@@ -57,17 +57,14 @@ final class Replica {
         readWaitMax = settings.cluster.requestTimeout / 10 * 9
         limits = settings.limits
         proposals = ProposalQueue()
+        steps = StepPacing(usualWork: limits.stepWorkMax)
         log = ReplicaLog(ledger, compactedUpTo: compactedUpTo, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
         feed = TableFeed(handedUpTo: group.handedUpTo)
         expiry = KeyExpiry(node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing)
     }
 
     /// The requests since the last call, in order. The owner calls this after each call that may step the group.
-    func takeRequests() -> [ReplicaRequest] {
-        if requests.isEmpty { return [] }
-        defer { requests = [] }
-        return requests
-    }
+    func takeRequests() -> [ReplicaRequest] { requests.isEmpty ? [] : exchange(&requests, with: []) }
 
     /// A client that is redirected to the node which it has just asked would not retry. So a leader names none.
     var notLeader: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
@@ -375,6 +372,7 @@ final class Replica {
     }
 
     private func applied(_ commands: [AppliedCommand], upTo slot: Slot) {
+        steps.tableApplied(commands, hasMore: slot < feed.handedUpTo, timing)
         step(.applied(upTo: slot))
         let isLeader = status.leads != nil
         for command in commands {
@@ -416,7 +414,7 @@ final class Replica {
         if let ballot = status.leads, steps.isWanted,
             steps.takeStep(under: ballot, behind: proposals, farRoundTrip: isQuorumNear ? nil : pacing.shortestRoundTrip)
         {
-            proposeOwn(.step(workMax: limits.stepWorkMax))
+            proposeOwn(.step(workMax: steps.work.max))
         }
         if let ballot = status.leads, status.level >= .replicatedSettings {
             expiry.tick(under: ballot, at: status.level) { group.configuration.map { Electorate($0.members) } }
@@ -479,6 +477,7 @@ final class Replica {
         let entries = feed.take()
         guard !entries.isEmpty else { return }
         proposals.tableWasGiven(upTo: feed.handedUpTo)
+        steps.tableWasGivenEntries(timing)
         table.apply(entries)
     }
 

@@ -15,9 +15,11 @@ struct StepSize {
     /// A step may have the usual size for each such part of its round trip.
     private static let spacing: TimeSpan = .milliseconds(20)
     private static let factorMax: Int = 16
-    /// What elements cost depends on the machine. Steps of them also grow once they have mostly taken less than half of `spacing`.
-    private static let cheapStepsMin: Int = 16
-    private var cheapStepCount: Int = 0
+    /// What elements cost depends on the machine. Steps of them also grow once they can take less than half of `spacing`.
+    /// Queues and jitter only add time, so the quickest of so many steps counts.
+    private static let sampleCount: Int = 16
+    /// Of the last steps that were full of elements, at the present size.
+    private var times: [TimeSpan] = []
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         self.limits = limits
@@ -37,15 +39,16 @@ struct StepSize {
         for case .elements(_, let elements) in rows { count += elements.count }
         let isFullOfElements: Bool = 4 * count >= elementCount
         let isFull: Bool = isFullOfElements || 2 * rows.reduce(0) { $0 + $1.byteCount } >= byteCount
-        if isFullOfElements { cheapStepCount = time < base + Self.spacing / 2 ? cheapStepCount + 1 : max(cheapStepCount - 1, 0) }
+        if isFullOfElements { times = times.suffix(Self.sampleCount - 1) + [time] }
+        let isCheap: Bool = times.count == Self.sampleCount && times.contains { $0 < base + Self.spacing / 2 }
         if time > base + timeMax {
-            (factor, cheapStepCount) = (max(factor / 2, 1), 0)
-        } else if clientsWait || isSmallForDistance || cheapStepCount >= Self.cheapStepsMin, time < base + timeMax / 2, isFull {
-            (factor, cheapStepCount) = (min(2 * factor, Self.factorMax), 0)
+            (factor, times) = (max(factor / 2, 1), [])
+        } else if clientsWait || isSmallForDistance || isCheap, time < base + timeMax / 2, isFull {
+            (factor, times) = (min(2 * factor, Self.factorMax), [])
         }
     }
 
-    mutating func reset() { (factor, cheapStepCount) = (1, 0) }
+    mutating func reset() { (factor, times) = (1, []) }
 }
 
 /// How many keys or elements one step of a split reads, so that they take about `bytesAtOnce`.

@@ -1,0 +1,35 @@
+import Paxos
+import Replica
+import Testing
+
+@Suite struct StepWorkTests {
+    private struct Table {
+        var work = StepWork(usual: 12_000)
+        var now = Instant.zero
+
+        /// One step is in flight at a time.
+        mutating func run(steps: Int, unitsPerMillisecond: Int64, logMilliseconds: Int64) {
+            for _ in 0..<steps {
+                now = now + .milliseconds(logMilliseconds)
+                work.tableWasGivenEntries(at: now)
+                now = now + .milliseconds(Int64(work.max) / unitsPerMillisecond)
+                work.tableApplied(stepCount: 1, hasMore: false, at: now)
+            }
+        }
+    }
+
+    @Test(arguments: [(1_000, 1, 12_000), (500, 30, 12_000), (1_000, 30, 24_000), (4_000, 1, 48_000), (1_000, 500, 65_535)])
+    func aStepTakesItsUsualTimeOrThatOfTheLog(speed: Int, log: Int, expected: Int) {
+        var table = Table()
+        table.run(steps: 1_000, unitsPerMillisecond: Int64(speed), logMilliseconds: Int64(log))
+        #expect(Int(table.work.max) == expected)
+    }
+
+    @Test func stepsShrinkSoonWhenTheirWorkCostsMore() {
+        var table = Table()
+        table.run(steps: 256, unitsPerMillisecond: 4_000, logMilliseconds: 1)
+        #expect(table.work.max == 48_000)
+        table.run(steps: 24, unitsPerMillisecond: 500, logMilliseconds: 1)
+        #expect(table.work.max == 12_000)
+    }
+}
