@@ -90,10 +90,9 @@ package final class ShardServer: CommandExecutor {
         replica.onAnswer = { [unowned self] in if !watches.takes($0), !keyLists.takes($0), !backups.takes($0) { answer($0) } }
         clients.onChanges = { [unowned self] in onChanges($0) }
         if let range = settings.firstRange {
-            claim = RangeClaim(KeyBounds(range), isAwaited: settings.shard.source != nil, replica) { [unowned self] in
+            claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [unowned self] in
                 execute(.query(.transfers), isLocal: false, completion: $0)
             }
-            claim?.peers = settings.peers
         }
         timing.requestIteration()
     }
@@ -110,10 +109,9 @@ package final class ShardServer: CommandExecutor {
             next.receivers.map(\.id) != settings.receivers.map(\.id) || next.receivers.map(\.keys) != settings.receivers.map(\.keys)
             || next.target?.id != settings.target?.id
         settings = next
-        procedurePort?.use(keys: next.possibleKeys)
+        if let claim { claim.use(next) } else { procedurePort?.use(keys: next.possibleKeys) }
         clients.peers = next.peers
         snapshots.peers = next.peers
-        claim?.peers = next.peers
         replica.use(firstMembers: next.firstMembers, otherNodes: next.otherNodes, preferredLeader: next.shard.preferredLeader)
         if areReceiversNew {
             // The new senders resume from the log, like those of a new leader.
@@ -160,7 +158,7 @@ package final class ShardServer: CommandExecutor {
                 return loopback.send(.refused(session: session, sequence: sequence, .notLeader(nil)), to: node)
             }
             if SessionCommand.isProcedure(command) {
-                procedureQueue?.take(from: node, previous: previous, command)
+                procedureQueue?.take(from: node, previous: previous, command, isHeld: claim?.holdsScripts == true)
             } else if transactions.bars(command, keys: procedures?.awaitedKeys ?? [], ranges: senders.barredKeys) {
                 loopback.send(.refused(session: session, sequence: sequence, .busy), to: node)
             } else {

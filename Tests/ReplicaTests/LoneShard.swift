@@ -15,6 +15,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     private(set) var snapshotCalls: [String] = []
     private(set) var sent: [(message: ServiceMessage, to: NodeID)] = []
     private(set) var problems: [ShardProblem] = []
+    private(set) var keysOfScripts: [KeyRange] = []
     /// The table's answer to every request for a hash, whatever the slot.
     var rowsHash: TableHash?
     /// The number of entries in each batch that was handed to the table.
@@ -43,7 +44,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// - Parameter awaiting: If not `.none`, the ledger is complete up to this slot, but the table is lost.
     init(
         nodes: Int = 1, awaiting: Slot = .none, limits: ShardLimits = ShardLimits(), supportedLevel: FeatureLevel = .newest,
-        reads: ClusterSettings.Reads = .lease
+        reads: ClusterSettings.Reads = .lease, firstRange: KeyRange? = nil
     ) throws {
         let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 11), boot: Boot(rawValue: 1))
         let shard = ShardDescription(id: ShardID(name: "shard1"), name: "shard1", keys: try KeyRange(text: "*"), preferredLeader: nil)
@@ -61,11 +62,13 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         server = ShardServer(
             settings: ShardServer.Settings(
                 shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: cluster,
-                group: group, limits: limits),
+                group: group, limits: limits, firstRange: firstRange),
             recovered: recovered, appliedUpTo: .none, ledger: self, table: self, snapshots: self, procedures: self,
             network: self, timing: self, client: ShardClients.init)
         server.onProblem = { [unowned self] in problems.append($0) }
     }
+
+    func use(keys: [KeyRange]) { keysOfScripts = keys }
 
     /// Lets time pass, and does everything that becomes due.
     func run(for span: TimeSpan = .milliseconds(2_000)) {

@@ -44,7 +44,8 @@ final class Procedures {
     /// The next moment at which `tick` has something to do.
     var deadline: Instant { slow.deadline }
 
-    func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
+    /// With `isHeld`, the node has to send the procedure again.
+    func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
         guard let command = try? SessionCommand(bytes: bytes), case .procedure(var procedure) = command.mutation else { return }
         let (session, sequence) = (command.session, command.sequence)
         if sequence > highest[session] ?? 0 { highest[session] = sequence } else if procedure.isFirstAttempt { return }
@@ -57,7 +58,7 @@ final class Procedures {
             }
         }
         for index in procedure.sources.indices { procedure.sources[index].text = port.text(of: procedure.sources[index]) }
-        guard let ballot = replica.status.leads, procedure.sources.allSatisfy({ $0.text != nil }) else {
+        guard let ballot = replica.status.leads, !isHeld, procedure.sources.allSatisfy({ $0.text != nil }) else {
             return replica.onAnswer(.refused(origin, session, sequence, replica.notLeader))
         }
         let call = ProcedureCall(procedure, of: command, from: origin, under: ballot, workMax: replica.limits.entryWorkMax)

@@ -6,23 +6,41 @@ package import Sharding
 final class RangeClaim {
     private static let retryDelay: TimeSpan = .milliseconds(500)
 
-    private let keys: KeyBounds
+    private let range: KeyRange
+    private var keys: KeyBounds { KeyBounds(range) }
+    /// The keys have yet to come from another shard.
     private let isAwaited: Bool
+    private var settings: ShardServer.Settings
     private let replica: Replica
+    private let procedures: (any ProcedurePort)?
     private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
-    var peers: [NodeID] = []
     var connectedNodes: [NodeID] = []
     private var ballot: Ballot?
     /// The log has the range. That does not change while this process runs.
     private var isRecorded: Bool = false
+    /// The log has this range or an earlier one, so the table refuses the keys that have not arrived.
+    private var hasSomeRange: Bool = false
+    /// The map merges keys into the shard, and its table might take them for absent. So scripts must not use them here.
+    private var hidesMergedKeys: Bool = false
     private(set) var deadline: Instant = .distantFuture
 
-    /// `isAwaited`: the keys have yet to come from another shard.
-    init(_ keys: KeyBounds, isAwaited: Bool, _ replica: Replica, readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void) {
-        self.keys = keys
-        self.isAwaited = isAwaited
-        self.replica = replica
-        self.readTransfers = readTransfers
+    init(
+        _ range: KeyRange, _ settings: ShardServer.Settings, _ replica: Replica, procedures: (any ProcedurePort)?,
+        readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
+    ) {
+        (self.range, self.settings, isAwaited) = (range, settings, settings.shard.source != nil)
+        (self.replica, self.procedures, self.readTransfers) = (replica, procedures, readTransfers)
+        use(settings)
+    }
+
+    /// The leader is about to know more. A script that strayed now would be taken for one across shards from then on.
+    var holdsScripts: Bool { hidesMergedKeys && replica.status.level >= .third }
+
+    func use(_ next: ShardServer.Settings) {
+        settings = next
+        hidesMergedKeys = !hasSomeRange && next.shard.keys.lower.lexicographicallyPrecedes(range.lower)
+        procedures?.use(keys: hidesMergedKeys ? [range] : next.possibleKeys)
+        if hidesMergedKeys, ballot != nil { retry(after: .zero) }
     }
 
     func tick() {
@@ -31,22 +49,25 @@ final class RangeClaim {
         if leads != ballot { (ballot, deadline) = (leads, leads == nil ? .distantFuture : replica.timing.now) }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture
-        readTransfers { [weak self] reply in if let self, ballot == leads { compare(reply.transfers) } }
+        readTransfers { [weak self] reply in if let self, !isRecorded, ballot == leads { compare(reply.transfers) } }
     }
 
     private func compare(_ transfers: KeyTransfers?) {
         guard let transfers else { return retry() }
         if let own = transfers.incoming {
+            hasSomeRange = true
+            use(settings)
             isRecorded = isAwaited || !own.isFirstRange || own.keys == keys && own.stage == .finished
-            guard !isRecorded else { return }
+            guard !isRecorded else { return deadline = .distantFuture }
             // A connected peer has started with these ranges, and has found no key that they would hide.
-            guard peers.allSatisfy(connectedNodes.contains) else { return retry() }
+            guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
         }
         replica.proposeOwn(.transfer(.claim(keys, isAwaited: isAwaited)))
+        if hidesMergedKeys { retry() }
     }
 
-    private func retry() {
-        deadline = replica.timing.now + Self.retryDelay
+    private func retry(after delay: TimeSpan = RangeClaim.retryDelay) {
+        deadline = replica.timing.now + delay
         replica.timing.requestIteration()
     }
 }
