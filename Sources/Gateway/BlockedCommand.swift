@@ -106,6 +106,8 @@ final class BlockedCommand {
             case .outcome(.integer(0)):
                 wait.hasWaited = true
                 enqueue()
+            // The leader has not looked at the keys.
+            case .outcome(.integer(-1)) where !awaitsVerdict: enqueue()
             case .outcome(.integer): perform()
             default: end(with: reply)
             }

@@ -11,6 +11,7 @@ import Testing
         let shard: LoneShard
         /// The clients that have been woken, by their arrival times.
         var told: [Int64] = []
+        var stillNew: [Int64] = []
 
         init() throws {
             shard = try LoneShard()
@@ -27,6 +28,7 @@ import Testing
             let waiting = AwaitElements(keys: names, arrival: arrival, awaited: .elements(kind))
             shard.server.execute(.query(.read(waiting)), isLocal: false) { [unowned self] reply in
                 if reply == .outcome(.integer(1)) { told.append(arrival) }
+                if reply == .outcome(.integer(-1)) { stillNew.append(arrival) }
             }
         }
 
@@ -61,14 +63,14 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
-    @Test func aClientThatLeavesAtOnceHearsOfAKeyOfAnotherType() throws {
+    @Test func aClientThatLeavesAtOnceIsStillNew() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.run("SADD q 1")
         clients.arrive(2, for: ["q"])
         clients.leave(2, "q")
         clients.leave(1, "q")
-        #expect(clients.told == [2])
+        #expect(clients.told.isEmpty && clients.stillNew == [2])
     }
 
     @Test func aClientThatComesWithAnElementOvertakesNoOther() throws {

@@ -58,11 +58,11 @@ final class BlockedClients {
         for key in keys where reservations.end(key, for: client) { lines.recheck(key: key) }
     }
 
-    /// If the client is not woken and still waits, its node asks again. It then ignores keys of another type, so a new one is always woken.
+    /// If the client is not woken and still waits, its node asks again. After 0 it ignores keys of another type, and after -1 it is still new.
     private func answer(_ waiter: Waiter, isWoken: Bool) {
         guard !waiter.isGone else { return }
         lines.remove(waiter)
-        loopback.send(.answer(token: waiter.id.token, .integer(isWoken || waiter.isNew ? 1 : 0)), to: waiter.id.node)
+        loopback.send(.answer(token: waiter.id.token, .integer(isWoken ? 1 : waiter.isNew ? -1 : 0)), to: waiter.id.node)
     }
 
     private func refuse(_ id: QueryID) { loopback.send(.queryRefused(token: id.token, replica.notLeader), to: id.node) }
