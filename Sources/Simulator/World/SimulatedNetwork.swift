@@ -41,7 +41,7 @@ final class SimulatedNetwork {
     var doublingPerMille = 0
     var spoilingPerMille = 0
 
-    enum Traffic { case everything, datagrams, connections, outcomes }
+    enum Traffic { case everything, datagrams, connections, outcomes, prepares, commits }
 
     private struct Connection {
         var number: UInt64 = 0
@@ -174,6 +174,9 @@ final class SimulatedNetwork {
 
     func send(_ message: ServiceMessage, shard: ShardID, from sender: SimulatedNode, to: NodeID) {
         if case .outcome = message, isCut(Link(from: sender.id, to: to), .outcomes) { return }
+        if case .propose(_, _, _, let command) = message, SessionCommand.takesLocks(command) || SessionCommand.isCommit(command) {
+            if isCut(Link(from: sender.id, to: to), SessionCommand.isCommit(command) ? .commits : .prepares) { return }
+        }
         send(.service(message, shard), from: sender, to: to, byStream: true)
     }
 
