@@ -1,6 +1,7 @@
 import Commands
 import Replica
 import Rows
+import ShardState
 
 /// The rows that a procedure has read, each from the shard when it is first needed.
 final class FoundRows: ReadableRows {
@@ -10,6 +11,11 @@ final class FoundRows: ReadableRows {
     private var order: [[UInt8]] = []
     /// Those that a flush has emptied. Nil stands for all.
     private var hidden: Set<Database?> = []
+    /// Set during a trial: the keys that it has missed.
+    private var missed: [Key]?
+
+    /// Their rows have to fit into one answer.
+    private static let keysAtOnce: Int = 256
 
     init(at time: UInt64, source: any RowSource) {
         self.time = time
@@ -29,13 +35,32 @@ final class FoundRows: ReadableRows {
         }
     }
 
-    /// Nil stands for all databases.
-    func hide(_ database: Database?) { hidden.insert(database) }
+    /// Reads together the keys that the patterns of a `SORT` name, since each would cost a round trip. A trial takes them for absent, and so shows
+    /// which they are. A second one has the weights, and shows the results.
+    func findPatternKeys(of command: Command, on staged: StagedRows, _ machine: StateMachine) throws {
+        guard command.operation?.hasKeyPatterns == true else { return }
+        try find(command.usedKeys)
+        defer { missed = nil }
+        for _ in 0..<2 {
+            missed = []
+            var copy: StagedRows = staged
+            if let write = command.write { _ = try machine.perform(write, slot: 0, on: &copy) }
+            if case .query(let query) = command { _ = try machine.answer(query, from: copy, at: copy.time) }
+            let keys: [Key] = missed ?? []
+            for start in stride(from: 0, to: keys.count, by: Self.keysAtOnce) { try find(Array(keys[start...].prefix(Self.keysAtOnce))) }
+        }
+    }
+
+    /// Empties a database, although the staged rows do not know which keys there are. Nil stands for all databases.
+    func flush(_ database: Database?, on staged: inout StagedRows) throws {
+        for (key, _) in staged.changedRows where database ?? Database(of: key) == Database(of: key) { _ = try staged.remove(key) }
+        hidden.insert(database)
+    }
 
     private func row(of key: [UInt8]) throws -> FoundRow? {
         if !hidden.isEmpty, hidden.contains(nil) || hidden.contains(Database(of: key)) { return nil }
         if let row = rows[key] { return row }
-        try find([key])
+        if missed == nil { try find([key]) } else { missed?.append(key) }
         return rows[key] ?? nil
     }
 

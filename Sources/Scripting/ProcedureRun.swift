@@ -32,6 +32,8 @@ final class ProcedureRun {
     /// The approximate size of `mutations` and `publications`.
     private var effectByteCount: Int = 0
     private var deletesAll = false
+    /// For each database that a run across shards has emptied by itself: how many keys `rows` had added to it by then.
+    private var emptied: [Database: Int64] = [:]
     private var isUnavailable = false
 
     /// Whether the running script is read-only.
@@ -208,17 +210,28 @@ final class ProcedureRun {
         if let database = (write as? Flush)?.database {
             // The rows that are staged here do not know which others there are.
             guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }) else {
-                throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
+                return try empty(database)
             }
             staged = Flush(database: nil)
         }
         let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows) }
-        if write.isFlush { deletesAll = true }
+        if write.isFlush { (deletesAll, emptied) = (true, [:]) }
         if case .failed = outcome { return outcome }
         mutations.append(mutation)
         effectByteCount += command.byteCount
         try checkMemory(outcome.byteCount)
         return outcome
+    }
+
+    /// A leader runs further scripts on the staged rows, and those would still find the keys. Across shards, locks keep them waiting.
+    private func empty(_ database: Database) throws(RequestError) -> Outcome {
+        guard keys == nil else {
+            throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
+        }
+        try reading { try found.flush(database, on: &rows) }
+        emptied[database] = rows.added(to: database)
+        mutations.append(.write(Flush(database: database)))
+        return .done
     }
 
     /// Logs the simpler writes that a write amounts to. Their size bounds the time that every replica needs for the entry.
@@ -250,7 +263,10 @@ final class ProcedureRun {
     }
 
     private func begin(_ command: Command) throws(RequestError) {
-        guard let keys else { return rows.time = try reading { try source.time(for: command) } ?? time }
+        guard let keys else {
+            rows.time = try reading { try source.time(for: command) } ?? time
+            return try reading { try found.findPatternKeys(of: command, on: rows, stateMachine) }
+        }
         let named = command.keys.all
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
         guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
@@ -279,14 +295,16 @@ final class ProcedureRun {
         var sizes: [Database: Int64] = [:]
         for (number, size) in stored.enumerated() {
             guard let database = Database(Int64(number)) else { break }
-            sizes[database] = max(0, (rows.isCleared ? 0 : size ?? 0) + rows.added(to: database))
+            let before: Int64 = emptied[database].map { -$0 } ?? (rows.isCleared ? 0 : size ?? 0)
+            sizes[database] = max(0, before + rows.added(to: database))
         }
         return sizes
     }
 
     private func page(of listed: ListedKeys, after cursor: UInt64, count: Int) throws(RequestError) -> (next: UInt64, keys: [[UInt8]]) {
         let scan = Query.scan(after: cursor, count: count, pattern: listed.pattern, kind: listed.kind, in: listed.database)
-        guard case .page(let next, let stored) = rows.isCleared ? .page(next: 0, keys: []) : try answerOfAll(scan) else {
+        let isEmptied: Bool = rows.isCleared || emptied[listed.database] != nil
+        guard case .page(let next, let stored) = isEmptied ? .page(next: 0, keys: []) : try answerOfAll(scan) else {
             throw .notAllowed
         }
         return (next, try reading { try listed.page(stored, isLast: next == 0, in: rows, over: found) })

@@ -31,15 +31,14 @@ struct SpanningRun {
 
     private mutating func outcome(of command: Command) throws -> Outcome {
         rows.time = try source.time(for: command) ?? rows.time
+        try found.findPatternKeys(of: command, on: rows, machine)
         guard let write = command.write else {
             guard case .query(let query) = command else { return .done }
             return try machine.answer(query, from: rows, at: rows.time)
         }
         writes.append(write.operation)
         guard let flush = write.operation as? Flush else { return try machine.perform(write, slot: 0, on: &rows) }
-        // These rows do not know which keys there are.
-        for (key, _) in rows.changedRows where flush.database ?? Database(of: key) == Database(of: key) { _ = try rows.remove(key) }
-        found.hide(flush.database)
+        try found.flush(flush.database, on: &rows)
         return .done
     }
 }

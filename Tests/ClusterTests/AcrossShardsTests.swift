@@ -29,6 +29,54 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func commandsAcrossShardsLookUpManyElementsAndKeys() async throws {
+        try await withCluster { cluster in
+            try cluster.startAll()
+            guard cluster.waitUntilServing() else { return }
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            cluster.expect(Deadline(30).wait { (try? client.ask(["MSET", "a", "0", "b", "0"]))?.text == "OK" }, "MSET is refused")
+            _ = try client.ask(["SADD", "a-set"] + (0..<300).map { "\(2 * $0)" })
+            _ = try client.ask(["SADD", "b-set"] + (0..<600).map { "\(3 * $0)" })
+            _ = try client.ask(["MSET", "b-weight-8", "-2", "b-weight-4", "-1", "b-name-8", "eight", "b-name-4", "four"])
+            let shared = try client.ask(["SINTER", "a-set", "b-set"]).items.compactMap(\.text)
+            cluster.expect(Set(shared) == Set((0..<100).map { "\(6 * $0)" }), "SINTER gives \(shared)")
+            // A trial that wrote would leave the real run another source.
+            _ = try client.ask(["SORT", "a-set", "BY", "b-weight-*", "LIMIT", "0", "2", "GET", "b-name-*", "STORE", "a-set"])
+            let sorted = try client.ask(["LRANGE", "a-set", "0", "-1"]).items.compactMap(\.text)
+            cluster.expect(sorted == ["eight", "four"], "SORT stores \(sorted)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aFlushLocksNoShardWhileAnotherIsDown() async throws {
+        let shards = "  low: { keys: \"..b\", nodes: [dc1] }\n  high: { keys: \"b..\", nodes: [dc2] }"
+        try await withCluster(try Cluster(shards: shards)) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "b", "2")
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            // This connection's coordinator has heard from both shards.
+            cluster.expect(Deadline(30).wait { (try? client.ask(["MGET", "a", "b"]))?.items.count == 2 }, "MGET is refused")
+            cluster.kill([cluster.nodes[1]])
+            let flush = try client.ask(["FLUSHALL"])
+            cluster.expect("\(flush)".contains("UNAVAILABLE"), "FLUSHALL gets \(flush)")
+            cluster.expect(try client.ask(["GET", "a"]).text == "1", "the other shard does not serve")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aTransactionAcrossShardsEmptiesOneDatabaseOfSeveral() async throws {
+        try await withCluster { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "b", "2", "bc", "3", "another", "4")
+            cluster.insist("MOVE", "another", "1")
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let lines = "MULTI,SET ad 1,DEL bc,INCR b,FLUSHDB,INCR a,DBSIZE,KEYS *,EXEC,KEYS *,SELECT 1,GET another".split(separator: ",")
+            try client.send(lines.map { $0.split(separator: " ").map(String.init) })
+            let replies = try lines.map { _ in try client.reply() }
+            let left = Reply.strings([Array("a".utf8)])
+            cluster.expect(Array(replies[8].items.suffix(4)) == [.ok, .integer(1), .integer(1), left], "EXEC gets \(replies[8])")
+            cluster.expect(replies[9] == left && replies[11].text == "4", "afterwards: \(replies[9...])")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func neighbouringWritesAcrossShardsKeepTheirEvents() async throws {
         try await withCluster { cluster in
             try cluster.startAll()

@@ -132,6 +132,18 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(PartAnswer(try shard.table.answer(try Query(bytes: Query.part(read).bytes)), to: read)?.stamps == [nil])
     }
 
+    @Test(arguments: [(1, 9, 5, true), (1, 3, 3, false), (50_000, 9, 2, false)])
+    func aPageEndsAtItsCountOrItsBytes(length: Int, countMax: Int, count: Int, isWhole: Bool) throws {
+        var (shard, read) = (try Participant(), PartRead())
+        for _ in 0..<5 { try shard.send("RPUSH k " + String(repeating: "x", count: length)) }
+        let list = try #require(try shard.table.rows.collection(of: Array("k".utf8)))
+        read.pages = [ElementPage(collection: list.id, range: .all, countMax: countMax)]
+        let answer = try #require(PartAnswer(try shard.table.answer(try Query(bytes: Query.part(read).bytes)), to: read))
+        let page = try #require(ElementPage.parts(of: answer.pages[0]))
+        let first = try shard.table.answer(.elements(of: list.id, .all, limit: count))
+        #expect(page.values == first && page.isWhole == isWhole)
+    }
+
     @Test func partsSurviveTheirByteForm() throws {
         var shard = try Participant()
         try shard.prepare(1, "SET k 1", "GET j")

@@ -39,12 +39,12 @@ final class ShardLinks {
         }
     }
 
-    /// Calls `completion` with nil once the shards are known to take part in transactions, and to answer.
-    func check(_ shards: [String], completion: @escaping (ServiceReply?) -> Void) {
+    /// Calls `completion` with nil once the shards are known to take part in transactions, and to answer. With `asksAll`, each has to answer now.
+    func check(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let now: Instant = clock.now()
         let doubted: [String] = shards.filter { shard in
             let takesPart: Bool = links[shard]?.takesPart == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.third.rawValue
-            return !takesPart || links[shard]?.silentSince.map { now - $0 > Self.silenceMax } ?? false
+            return asksAll || !takesPart || links[shard]?.silentSince.map { now - $0 > Self.silenceMax } ?? false
         }
         gather(doubted.count) { index, done in
             read(PartRead(), at: doubted[index], completion: done)

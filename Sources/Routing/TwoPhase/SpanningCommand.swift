@@ -13,6 +13,8 @@ final class SpanningCommand {
     private static let conflictsBeforeAllKeys: Int = 4
     /// How long locks last besides the time of the run. They keep others waiting if this node fails.
     private static let lockTime: TimeSpan = .milliseconds(1000)
+    /// They also last while the later shards are locked, at most so long for each.
+    private static let lockingTimeMax: TimeSpan = .milliseconds(500)
 
     private let command: Command
     private let coordinator: Coordinator
@@ -24,6 +26,7 @@ final class SpanningCommand {
     private var attemptCount: Int = 0
     private var conflictCount: Int = 0
     private var runTime: TimeSpan = .zero
+    private var lockingTime: TimeSpan = .zero
 
     init(_ command: Command, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
         // Every participant has feature level 3.
@@ -37,6 +40,10 @@ final class SpanningCommand {
     /// Locks cost entries, which a read has none of otherwise.
     private var locksFirst: Bool { conflictCount >= (mayWrite ? 1 : 2) }
 
+    /// Locks keep no field from expiring, and a table may have forgotten which keys it has made. Then the check of a read fails each time,
+    /// and only a prepare gives it one instant.
+    private var preparesRead: Bool { conflictCount >= 3 }
+
     func begin() {
         attemptCount += 1
         let attempt: Attempt = Attempt(coordinator)
@@ -44,7 +51,7 @@ final class SpanningCommand {
         attempt.layout.locate(concernsAllKeys ? nil : keys) { [self] failure in
             if let failure { return finish(failure) }
             if let whole = command.asTransaction, let parts = ShardParts(whole, attempt.layout) {
-                mayWrite
+                mayWrite || preparesRead
                     ? write(parts, attempt) : coordinator.decisions.awaitCommits(of: command.usedKeys) { [self] in read(parts, attempt) }
             } else {
                 coordinator.decisions.awaitCommits(of: command.usedKeys) { [self] in
@@ -118,19 +125,21 @@ final class SpanningCommand {
 
     private func ran(_ result: SpanningResult?, _ view: SpanningView, _ attempt: Attempt) {
         keys.formUnion(view.wantedKeys)
-        concernsAllKeys = concernsAllKeys || view.listsKeys
+        concernsAllKeys = concernsAllKeys || view.listsKeys || result?.writes.contains(where: \.isFlush) == true
         guard let result, view.failure == nil else {
             return failed(view.failure ?? .final(.failed(.unavailable("the rows can't be read now: nothing happened"))), releasing: attempt)
         }
-        guard !result.writes.isEmpty else {
+        // A prepare would be refused for a watched key that the run has found changed.
+        guard !result.writes.isEmpty || preparesRead && view.needsCheck && command.watchedKeys.isEmpty else {
             return view.check { [self] setback in
                 attempt.release()
                 if let setback { failed(setback) } else { finish(.outcome(result.outcome)) }
             }
         }
         let parts: [String: Attempt.Part] = view.parts(writing: result.writes, watched: command.watchedKeys)
+        let hasWritten: Bool = !result.writes.isEmpty
         lock([:], attempt, checking: Array(parts.keys)) { [self] in
-            attempt.commit(parts, mayWait: false, committed: { [self] _ in finish(.outcome(result.outcome), hasWritten: true) }) {
+            attempt.commit(parts, mayWait: false, committed: { [self] _ in finish(.outcome(result.outcome), hasWritten: hasWritten) }) {
                 [self] setback in
                 // The next run finds that a watched key has changed, and answers in the command's own form.
                 if case .final(.outcome(.transaction(nil))) = setback { failed(.conflict) } else { failed(setback) }
@@ -143,12 +152,21 @@ final class SpanningCommand {
     /// Calls `then` unless the attempt fails. `others` are further shards that will get a prepare.
     private func lock(_ locks: [String: Footprint], _ attempt: Attempt, checking others: [String] = [], then: @escaping () -> Void) {
         if !locks.isEmpty { coordinator.counts.waits += 1 }
-        coordinator.links.check(Set(locks.keys).union(others).sorted()) { [self] failure in
+        // A prepare of whole shards would keep all their keys locked for one that is down.
+        coordinator.links.check(Set(locks.keys).union(others).sorted(), asksAll: concernsAllKeys) { [self] failure in
             if let failure { return failed(Setback(failure), releasing: attempt) }
-            attempt.lock(locks, for: Self.lockTime + runTime * 2) { [self] setback in
+            let startedAt: Instant = coordinator.clock.now()
+            attempt.lock(locks, for: Self.lockTime + runTime * 2 + timeToLock(locks.keys.sorted().dropFirst())) { [self] setback in
+                lockingTime = max(lockingTime, coordinator.clock.now() - startedAt)
                 if let setback { failed(setback, releasing: attempt) } else { then() }
             }
         }
+    }
+
+    /// A lock takes the round trip of a read, and that of a commit.
+    private func timeToLock(_ shards: ArraySlice<String>) -> TimeSpan {
+        let expected: TimeSpan = shards.reduce(.zero) { $0 + coordinator.links.readTime(of: $1) * 2 }
+        return min(max(expected, lockingTime) * 2, Self.lockingTimeMax * Int64(shards.count))
     }
 
     private func failed(_ setback: Setback, releasing attempt: Attempt) {
@@ -177,6 +195,6 @@ final class SpanningCommand {
         case .failed, .outcome(.failed): coordinator.counts.failed += 1
         case .outcome: coordinator.counts.read += 1
         }
-        completion(reply)
+        completion(mayWrite ? reply : reply.ofLoggedRead)
     }
 }

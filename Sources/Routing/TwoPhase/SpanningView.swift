@@ -37,6 +37,7 @@ final class SpanningView: SpanningRows {
     private var byKey: [Key: Found] = [:]
     /// A run knows a collection by its index here, from 1.
     private var collections: [(shard: String, id: UInt64, key: Key)] = []
+    private var readAhead: ReadAhead = ReadAhead()
     private var readCount: Int = 0
     private var byteCount: Int = 0
 
@@ -78,9 +79,13 @@ final class SpanningView: SpanningRows {
         switch query {
         case .elements(let number, let range, let limit):
             guard collections.indices.contains(Int(clamping: number) - 1) else { return completion(.values([])) }
+            if let known = readAhead.answer(in: range, of: number, limit: limit) { return completion(known) }
             let (shard, id, key) = collections[Int(number) - 1]
-            ask([shard: read(of: [key], .elements(of: id, range, limit: limit))], orElse: { completion(nil) }) { [self] answers in
+            var read: PartRead = read(of: [key], .elements(of: id, range, limit: limit))
+            read.pages = readAhead.pages(beside: range, of: number, id: id, limit: limit)
+            ask([shard: read], orElse: { completion(nil) }) { [self, read] answers in
                 guard answers[shard]?.stamps == [byKey[key]?.stamp] else { return fail(.conflict) { completion(nil) } }
+                readAhead.add(answers[shard]?.pages ?? [], to: read.pages, of: number)
                 completion(answers[shard]?.outcomes.first)
             }
         case .modifiedSlots(let keys): versions(of: keys, completion)
@@ -198,9 +203,11 @@ final class SpanningView: SpanningRows {
 
     // MARK: Checking
 
+    var needsCheck: Bool { readCount > 1 }
+
     /// For a run that has written nothing. `completion` gets nil if all that it has found was there at one instant.
     func check(completion: @escaping (Setback?) -> Void) {
-        guard readCount > 1 else { return completion(nil) }
+        guard needsCheck else { return completion(nil) }
         let ranges: [String: [KeyBounds]] = listsKeys ? layout.ranges : [:]
         var checks: [String: PartRead] = [:]
         for (name, shard) in shards {

@@ -24,6 +24,8 @@ package struct PartRead: Hashable, Sendable {
     package var since: Moment?
     /// Further reads, as of the same slot.
     package var transaction: Transaction = Transaction(conditions: [], commands: [])
+    /// Of collections of `keys`.
+    package var pages: [ElementPage] = []
 
     package init() {}
 
@@ -45,7 +47,9 @@ package struct PartRead: Hashable, Sendable {
         let moment: Outcome = .integers([Int64(bitPattern: now), Int64(bitPattern: rows.largestID)])
         let found: [Outcome] =
             wantsRows ? try keys.map { .items([try Interpreter.row(of: $0, in: rows), try elements(of: $0, in: rows)]) } : []
-        return .transaction([moment, .integers(try stamps(in: rows, at: now)), .items(found)] + outcomes)
+        // A long answer must still fit into its message.
+        let ahead: [Outcome] = try pages.map { own.byteCount > ElementPage.bytesMax ? .done : try $0.answer(from: rows) }
+        return .transaction([moment, .integers(try stamps(in: rows, at: now)), .items(found)] + outcomes + ahead)
     }
 
     /// A stamp is nil if the key may have changed without a trace in its row.
@@ -90,40 +94,49 @@ package struct PartAnswer: Sendable {
     package let rows: [(row: Outcome, elements: Outcome)]
     /// Those of the transaction's commands.
     package let outcomes: [Outcome]
+    package let pages: [Outcome]
 
     /// Nil if the shard has refused the read.
     package init?(_ outcome: Outcome, to read: PartRead) {
-        guard case .transaction(let all?) = outcome, all.count == 3 + read.transaction.commands.count, case .integers(let numbers) = all[0],
+        let end: Int = 3 + read.transaction.commands.count
+        guard case .transaction(let all?) = outcome, all.count == end + read.pages.count, case .integers(let numbers) = all[0],
             numbers.count == 2, case .integers(let stamps) = all[1], stamps.count == read.keys.count, case .items(let items) = all[2]
         else { return nil }
         moment = PartRead.Moment(time: UInt64(bitPattern: numbers[0] ?? 0), largestID: UInt64(bitPattern: numbers[1] ?? 0))
         rows = items.compactMap { if case .items(let pair) = $0, pair.count == 2 { (pair[0], pair[1]) } else { nil } }
-        (self.stamps, outcomes) = (stamps, Array(all.dropFirst(3)))
+        (self.stamps, outcomes, pages) = (stamps, Array(all[3..<end]), Array(all[end...]))
         guard rows.count == (read.wantsRows ? stamps.count : 0) else { return nil }
     }
 }
 
-/// The byte form: flags u8 (1 with a holder, 2 if it wants rows, 4 with a first read); the holder; the first read's time u64 and largest row
-/// id u64; the lists of keys and of ranges; the transaction.
+/// The byte form: flags u8 (1 with a holder, 2 if it wants rows, 4 with a first read, 8 with pages); the holder; the first read's time u64 and largest row
+/// id u64; the lists of keys and of ranges; the list of pages; the transaction.
 extension PartRead {
-    var byteCount: Int { keys.reduce(transaction.byteCount + ranges.byteCount + 40) { $0 + $1.count + 3 } }
+    var byteCount: Int {
+        keys.reduce(transaction.byteCount + ranges.byteCount + 40) { $0 + $1.count + 3 } + pages.reduce(0) { $0 + $1.byteCount }
+    }
 
     func write(to writer: inout ByteWriter) {
         let flags: UInt8 = (holder == nil ? 0 : 1) | (wantsRows ? 2 : 0) | (since == nil ? 0 : 4)
-        writer.write(flags)
+        writer.write(pages.isEmpty ? flags : flags | 8)
         holder?.write(to: &writer)
         if let since { for number in [since.time, since.largestID] { writer.write(number) } }
         writer.write(list: keys)
         ranges.write(to: &writer)
+        if !pages.isEmpty { writer.write(list: pages) { $1.write(to: &$0) } }
         transaction.write(to: &writer)
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
         let flags: UInt8 = try reader.read()
-        guard flags < 8 else { throw .malformed("the flags of a coordinator's read") }
+        guard flags < 16 else { throw .malformed("the flags of a coordinator's read") }
         if flags & 1 != 0 { holder = try TransactionID(from: &reader) }
         if flags & 4 != 0 { since = Moment(time: try reader.read(), largestID: try reader.read()) }
         (wantsRows, keys, ranges) = (flags & 2 != 0, try reader.readList(), try reader.readList(KeyBounds.init(from:)))
+        if flags & 8 != 0 {
+            pages = try reader.readList(ElementPage.init(from:))
+            guard (1...2).contains(pages.count) else { throw .malformed("the number of pages") }
+        }
         transaction = try Transaction(from: &reader)
         guard transaction.isReadOnly else { throw .malformed("a query that writes") }
     }

@@ -1,0 +1,56 @@
+package import Rows
+
+/// The stretches of one collection that a coordinator has read ahead. Within them it knows every element, and every absent one.
+package struct KnownElements {
+    private struct Stretch {
+        var lower: Bytes
+        var upper: Bytes
+        var elements: [Element]
+    }
+
+    /// Ascending, with a gap between any two.
+    private var stretches: [Stretch] = []
+
+    package init() {}
+
+    /// The first elements of the range, at most `limit`. Nil if that takes one that is not known.
+    package func elements(in range: ElementRange, limit: Int) -> [Element]? {
+        guard !range.isEmpty, limit > 0 else { return [] }
+        let start: Bytes = range.isReversed ? range.upper : range.lower
+        guard let stretch = stretches.first(where: { !$0.upper.precedes(start) }), !start.precedes(stretch.lower) else { return nil }
+        let all: [Element] = stretch.elements
+        let found: ArraySlice<Element> = all[Self.count(of: all, below: range.lower)..<Self.count(of: all, below: range.upper)]
+        guard found.count >= limit || !range.lower.precedes(stretch.lower) && !stretch.upper.precedes(range.upper) else { return nil }
+        return range.isReversed ? found.suffix(limit).reversed() : Array(found.prefix(limit))
+    }
+
+    /// The nearest unknown ranges on either side of a subkey. Each leads away from it.
+    package func gaps(around subkey: Bytes) -> [ElementRange] {
+        let own: Stretch? = stretches.first { !$0.upper.precedes(subkey) && !subkey.precedes($0.lower) }
+        let below: Bytes = stretches.last { $0.upper.precedes(subkey) }?.upper ?? ElementRange.all.lower
+        let above: Bytes = stretches.first { subkey.precedes($0.lower) }?.lower ?? ElementRange.all.upper
+        return [ElementRange(from: below, to: own?.lower ?? subkey, isReversed: true), ElementRange(from: own?.upper ?? subkey, to: above)]
+            .filter { !$0.isEmpty }
+    }
+
+    /// `page` has the first elements of a gap, in its direction.
+    package mutating func add(_ page: [Element], of gap: ElementRange, isWhole: Bool) {
+        guard let range = isWhole ? gap : page.last.map({ gap.through($0.subkey) }) else { return }
+        let index: Int = stretches.count { $0.lower.precedes(range.lower) }
+        stretches.insert(Stretch(lower: range.lower, upper: range.upper, elements: gap.isReversed ? page.reversed() : page), at: index)
+        for next in [index + 1, index] where next > 0 && next < stretches.count && stretches[next - 1].upper == stretches[next].lower {
+            let joined: Stretch = stretches.remove(at: next)
+            stretches[next - 1].upper = joined.upper
+            stretches[next - 1].elements += joined.elements
+        }
+    }
+
+    private static func count(of elements: [Element], below subkey: Bytes) -> Int {
+        var (low, high): (Int, Int) = (0, elements.count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if elements[middle].subkey.precedes(subkey) { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}

@@ -1,0 +1,55 @@
+package import Commands
+package import Rows
+
+/// Elements that a coordinator may need later. It does not know their sizes, so the shard may give fewer than it asks for.
+package struct ElementPage: Hashable, Sendable {
+    static let bytesMax: Int = 128 << 10
+    /// The table reads so many at once, however long they are.
+    private static let batchMax: Int = 64
+
+    let collection: UInt64
+    package let range: ElementRange
+    let countMax: Int
+
+    package init(collection: UInt64, range: ElementRange, countMax: Int) {
+        (self.collection, self.range, self.countMax) = (collection, range, countMax)
+    }
+
+    /// The first elements of the range, as `Query.elements` answers, and whether those are all.
+    package static func parts(of outcome: Outcome) -> (values: Outcome, isWhole: Bool)? {
+        if case .items(let parts) = outcome, parts.count == 2 { (parts[0], parts[1] == .integer(1)) } else { nil }
+    }
+
+    func answer(from rows: some ReadableRows) throws -> Outcome {
+        var (found, rest, byteCount): ([Bytes], ElementRange, Int) = ([], range, 0)
+        while true {
+            let batch: [Element] = try rows.elements(in: rest, of: collection, limit: min(1 + found.count, Self.batchMax))
+            guard let last = batch.last else { return .items([.values(found), .integer(1)]) }
+            for element in batch {
+                byteCount += element.subkey.count + element.value.count
+                guard byteCount <= Self.bytesMax, found.count / 2 < countMax else { return .items([.values(found), .integer(0)]) }
+                found += [element.subkey, element.value]
+            }
+            rest = rest.following(last.subkey)
+        }
+    }
+}
+
+/// The byte form: the collection u64; the count u16; 1 if the range is reversed, u8; the list of the range's two ends.
+extension ElementPage {
+    var byteCount: Int { range.lower.count + range.upper.count + 24 }
+
+    func write(to writer: inout ByteWriter) {
+        writer.write(collection)
+        writer.write(UInt16(clamping: countMax))
+        writer.write(UInt8(range.isReversed ? 1 : 0))
+        writer.write(list: [range.lower, range.upper])
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        let (collection, count, flag): (UInt64, UInt16, UInt8) = (try reader.read(), try reader.read(), try reader.read())
+        let ends: [Bytes] = try reader.readList()
+        guard flag < 2, ends.count == 2 else { throw .malformed("a page of elements") }
+        self.init(collection: collection, range: ElementRange(from: ends[0], to: ends[1], isReversed: flag == 1), countMax: Int(count))
+    }
+}
