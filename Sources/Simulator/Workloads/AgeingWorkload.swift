@@ -8,7 +8,7 @@ final class AgeingWorkload: NodeWorkload {
     private final class Round {
         let keys: [String]
         let mark: String
-        /// The fewest keys that a reader has counted before it found no mark.
+        /// At most so many keys were left before a reader found no mark. They expire in their order.
         var countBefore: Int = .max
         var count: Int?
 
@@ -16,27 +16,16 @@ final class AgeingWorkload: NodeWorkload {
     }
 
     private var round: Round?
-    /// The keys that transactions have set, in the order of their replies.
-    private var written: [(key: String, at: Instant)] = []
 
     private static let keyCount: Int = 8
-    private static let localReadCount: Int = 4
 
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in try countAndMark(program, connection) }
-        space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
+        space.repeating(count: 4, needsNewestLevel: true) { [self] program, connection in
             try program.sleep { round != nil || !program.simulation.isUnderLoad }
-            // A round is long if one of its prepares is late.
-            let first: Round? = round
-            while let round, round === first {
-                try read(round, program, connection)
-                try program.sleep(milliseconds: 1...40)
-            }
+            if let round { try read(round, program, connection) }
         }
-        space.repeating(needsNewestLevel: true) { [self] program, connection in try setTogether(program, connection) }
-        space.run.startClient(space.name) { [self] program in
-            while try program.think() { try readLocally(program) }
-        }
+        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in try setTogether(program, connection) }
     }
 
     /// One key of each of two families.
@@ -45,13 +34,13 @@ final class AgeingWorkload: NodeWorkload {
         return (0..<space.run.plan.familyCount).shuffled(using: &program.random).prefix(2).map { space.key(tag, family: $0) }
     }
 
-    /// Other faults seldom leave a transaction half done while its shards serve. So a link of the coordinator sometimes loses only these messages.
+    /// Other faults seldom leave a transaction half done while its shards serve. So links of the coordinator sometimes lose only these messages.
     private func lose(_ traffic: SimulatedNetwork.Traffic, _ program: Program, _ connection: ClientConnection) {
         let simulation: Simulation = program.simulation
         guard let faults = simulation.faults, !faults.isOver, !faults.isCalm, let node = connection.node,
             program.random.isTrue(perMille: 250)
         else { return }
-        let links: [Link] = [Link(from: node.id, to: program.random.pick(simulation.nodes).id)]
+        let links: [Link] = simulation.nodes.filter { _ in program.random.isTrue(perMille: 600) }.map { Link(from: node.id, to: $0.id) }
         simulation.network.cut(links, traffic)
         faults.later(300...1_800) { [unowned simulation] in simulation.network.join(links, traffic) }
     }
@@ -69,11 +58,13 @@ final class AgeingWorkload: NodeWorkload {
         try check(next, program)
     }
 
+    /// It comes just when a key expires. Soon afterwards it would wait behind the key's removal.
     private func read(_ round: Round, _ program: Program, _ connection: ClientConnection) throws {
-        guard let count = try connection.send(Request(.plain, keys: round.keys, [["EXISTS"] + round.keys])).value.number,
-            try connection.send(Request(["EXISTS", round.mark])).value.number == 0
-        else { return }
-        round.countBefore = min(round.countBefore, count)
+        let index: Int = Self.keyCount - 1 - program.random.below(4)
+        guard let left = try connection.send(Request(["PTTL", round.keys[index]])).value.number, left > 0 else { return }
+        try program.sleep(.milliseconds(Int64(left)))
+        for key in [round.keys[index], round.mark] where try connection.send(Request(["EXISTS", key])).value.number != 0 { return }
+        round.countBefore = min(round.countBefore, Self.keyCount - 1 - index)
         try check(round, program)
     }
 
@@ -86,16 +77,14 @@ final class AgeingWorkload: NodeWorkload {
         let keys: [String] = newKeys(program)
         lose(.commits, program, connection)
         guard try connection.send(Request(.plain, keys: keys, [["MSET"] + keys.flatMap { [$0, "1"] }])).isDone else { return }
-        written += keys.map { ($0, program.now) }
-    }
-
-    private func readLocally(_ program: Program) throws {
-        let bound: TimeSpan = program.simulation.cluster.settings.stalenessMax * 1000 / (1000 - program.simulation.clockErrorPerMille)
-        let keys: [String] = written.prefix { $0.at + bound < program.now }.suffix(Self.localReadCount).map(\.key)
-        guard !keys.isEmpty else { return }
-        let connection: ClientConnection = ClientConnection(program, database: space.database, readsLocally: true)
-        for (key, response) in zip(keys, try connection.send(keys.map { Request(["GET", $0]) })) where response.isDone {
-            try program.expect(response.value.text == "1", "staleness: a local read misses \(key), which an MSET has set long ago")
+        let simulation: Simulation = program.simulation
+        let (answeredAt, bound): (Instant, TimeSpan) = (program.now, simulation.cluster.settings.stalenessMax)
+        try program.sleep { program.now > answeredAt + bound * 1000 / (1000 - simulation.clockErrorPerMille) }
+        for node in simulation.nodes.shuffled(using: &program.random) {
+            let local: ClientConnection = ClientConnection(program, database: space.database, at: node, readsLocally: true)
+            for (key, response) in zip(keys, try local.send(keys.map { Request(["GET", $0]) })) where response.isDone {
+                try program.expect(response.value.text == "1", "staleness: a local read misses \(key), which an MSET has set long ago")
+            }
         }
     }
 }
