@@ -181,8 +181,9 @@ final class KeyRoute {
         let now = clock.now()
         if holders.allSatisfy({ $0.answer != nil }) { refuseWaiting(at: now) }
         // A hand-over takes a few round trips. Another holder's timeout takes seconds.
-        clock.later(max(RouterClock.retryDelay, (now - first.arrivedAt) / 8)) { [weak self] in
-            guard let self, holder < holders.count else { return }
+        // After a new map only this timer may hold the route, and its commands still need their answers.
+        clock.later(max(RouterClock.retryDelay, (now - first.arrivedAt) / 8)) { [self] in
+            guard holder < holders.count else { return }
             holders[holder].isAsked = false
             proceed()
         }

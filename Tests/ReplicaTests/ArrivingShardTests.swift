@@ -143,6 +143,24 @@ import Testing
         router.use(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
     }
 
+    @Test func aNewMapDuringAHandOverLeavesNoCommandUnanswered() throws {
+        router.use(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
+        let open = try handOver(from: "m", low, middle)
+        append("1", to: "n")
+        // Both have said that they lack the key, and the route pauses.
+        for shard in [low, middle] { try shard.answer() }
+        let split = try Self.cluster([("low", "..m", nil), ("middle", "m..t", "low"), ("high", "m..", "middle")])
+        let merged = ShardDescription(
+            id: middle.id, name: "middle", keys: split.shards[1].keys, preferredLeader: nil, source: low.id, target: high.id)
+        let shards = [split.shards[0], merged, split.shards[2]]
+        router.use(
+            ClusterDescription(name: "demo", nodes: split.nodes, shards: shards, settings: split.settings), shards: [low, middle, high])
+        append("2", to: "n")
+        try open()
+        try run(rounds: 20)
+        #expect(world.replies.count == 2 && middle.value("n") == "12")
+    }
+
     @Test func aScanSkipsNoShardWhenAnEarlierOneIsRemoved() throws {
         try takeUpMap()
         for key in ["n", "x"] { append("1", to: key) }
