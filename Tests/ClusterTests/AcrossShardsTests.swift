@@ -71,7 +71,7 @@ extension ClusterTests {
             let lines = "MULTI,SET ad 1,DEL bc,INCR b,FLUSHDB,INCR a,DBSIZE,KEYS *,EXEC,KEYS *,SELECT 1,GET another".split(separator: ",")
             try client.send(lines.map { $0.split(separator: " ").map(String.init) })
             let replies = try lines.map { _ in try client.reply() }
-            let left = Reply.strings([Array("a".utf8)])
+            let left = Reply.array([.bulk(Array("a".utf8))])
             cluster.expect(Array(replies[8].items.suffix(4)) == [.ok, .integer(1), .integer(1), left], "EXEC gets \(replies[8])")
             cluster.expect(replies[9] == left && replies[11].text == "4", "afterwards: \(replies[9...])")
         }
