@@ -208,10 +208,9 @@ final class ProcedureRun {
         try checkMemory(effectByteCount + command.byteCount)
         var staged = write
         if let database = (write as? Flush)?.database {
-            // The rows that are staged here do not know which others there are.
-            guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }) else {
-                return try empty(database)
-            }
+            // The rows that are staged here do not know which others there are. Across shards they become the effects, so they
+            // must keep what was deleted in other databases.
+            guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else { return try empty(database) }
             staged = Flush(database: nil)
         }
         let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows) }

@@ -74,6 +74,12 @@ extension ClusterTests {
             let left = Reply.array([.bulk(Array("a".utf8))])
             cluster.expect(Array(replies[8].items.suffix(4)) == [.ok, .integer(1), .integer(1), left], "EXEC gets \(replies[8])")
             cluster.expect(replies[9] == left && replies[11].text == "4", "afterwards: \(replies[9...])")
+
+            let script = "redis.call('DEL', 'another') redis.call('SELECT', 0) redis.call('FLUSHDB') return redis.call('DBSIZE')"
+            cluster.expect(try client.ask(["EVAL", script, "2", "another", "b"]) == .integer(0), "the script has failed")
+            cluster.expect(try client.ask(["EXISTS", "another"]) == .integer(0), "the flush has undone a delete in another database")
+            _ = try client.ask(["SELECT", "0"])
+            cluster.expect(try client.ask(["EXISTS", "a"]) == .integer(0), "the flush is lost")
         }
     }
 
