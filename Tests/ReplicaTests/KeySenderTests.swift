@@ -268,6 +268,17 @@ struct KeySenderTests {
         #expect(move.target.table.rows.allElements.count == 2_000)
     }
 
+    @Test func stepsGrowAfterTheReceiversLeaderHasMovedAway() throws {
+        let move = try Move()
+        try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [1], count: 2_000)))
+        move.sender.start()
+        try #require(move.run { move.target.table.rows.allElements.count > 0 })
+        move.bytesPerMillisecond = 100_000
+        try #require(move.run { move.sender.stage == .finished })
+        #expect(move.target.table.appliedUpTo < 70)
+        #expect(move.target.table.rows.allElements.count == 2_000)
+    }
+
     /// It is replaced while each step is sent, unless writes are held.
     @Test func aCollectionThatIsReplacedAgainAndAgainIsHandedOver() throws {
         let move = try Move()

@@ -484,7 +484,7 @@ package final class KeySender {
                 tries = 0
                 let clientsWait = holdsWrites || isHandedOver
                 stepSize.sent(rows, in: timing.now - sentAt, clientsWait: clientsWait)
-                nextStep()
+                if stepSize.needsProbe, !isHandedOver { send([]) } else { nextStep() }
             case .outcome(.failed(.locked)): wait(Self.pauseForLocks) { $0.send(rows) }
             case .outcome: retryLater()
             case .failed:

@@ -20,6 +20,10 @@ struct StepSize {
     private static let sampleCount: Int = 16
     /// Of the last steps that were full of elements, at the present size.
     private var times: [TimeSpan] = []
+    /// How many steps in a row have taken much longer than the quickest.
+    private var slowCount: Int = 0
+    /// Since steps have been slow. A single probe may have met a queue.
+    private var lastProbe: TimeSpan?
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         self.limits = limits
@@ -28,11 +32,15 @@ struct StepSize {
 
     var byteCount: Int { max(limits.movedBytesMax, min(factor * limits.movedBytesMax, limits.encodedBytesMax / 4)) }
     var elementCount: Int { factor * limits.movedElementsMax }
+    /// An empty step shows whether the receiver's leader has moved farther away. On a slow link it is needed ever more seldom.
+    var needsProbe: Bool { slowCount >= 8 && slowCount.nonzeroBitCount == 1 }
 
     /// `rows` is empty for a write that copies nothing.
     mutating func sent(_ rows: [TransferredRow], in time: TimeSpan, clientsWait: Bool) {
+        if rows.isEmpty, needsProbe { (quickest, lastProbe, slowCount) = (lastProbe ?? quickest, time, slowCount + 1) }
         let base = min(quickest ?? time, time)
         quickest = base
+        if !rows.isEmpty { (slowCount, lastProbe) = time < base + Self.spacing ? (0, nil) : (slowCount + 1, lastProbe) }
         let isSmallForDistance: Bool = Int64(2 * factor) <= base.nanoseconds / Self.spacing.nanoseconds
         // Only a full step shows that a larger one would be in time. A step keeps room for up to four times the elements that it finds.
         var count: Int = 0
@@ -48,7 +56,7 @@ struct StepSize {
         }
     }
 
-    mutating func reset() { (factor, times) = (1, []) }
+    mutating func reset() { (factor, times, slowCount) = (1, [], 0) }
 }
 
 /// How many keys or elements one step of a split reads, so that they take about `bytesAtOnce`.
