@@ -46,7 +46,7 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens, pipelines, crossings, ageing, joins
+    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
@@ -58,7 +58,7 @@ enum WorkloadKind: String, CaseIterable {
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
         let weighted: [WorkloadKind] =
             [.appends, .jobs, .jobs, .spans, .spans, .tokens]
-            + allCases.filter { ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins].contains($0) }
+            + allCases.filter { ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs].contains($0) }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let seed: UInt64 = run.simulation.options.seed
         var kinds: [WorkloadKind] =
@@ -66,8 +66,7 @@ enum WorkloadKind: String, CaseIterable {
             + (run.simulation.limits.shard.stepWorkMax < 1000 ? [.bulk] : [])
             + (seed >= ClusterPlan.firstRecentSeed && random.isTrue(perMille: 300) ? [.pipelines] : [])
             + (seed >= firstCrossingSeed && random.isTrue(perMille: 600) ? [.crossings] : [])
-        if seed >= firstAgeingSeed, seed % 5 < 2 { kinds.append(.ageing) }
-        if seed >= firstAgeingSeed, seed % 5 == 4 { kinds.append(.joins) }
+        if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }
         let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
@@ -100,6 +99,8 @@ enum WorkloadKind: String, CaseIterable {
         case .pipelines: PipelineWorkload(space, variant: variant)
         case .ageing: AgeingWorkload(space, variant: variant)
         case .joins: JoinWorkload(space, variant: variant)
+        case .priorities: PriorityWorkload(space, variant: variant)
+        case .pairs: PairWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }
     }
