@@ -14,7 +14,7 @@ final class FoundRows: ReadableRows {
     /// Set during a trial: the keys that it has missed.
     private var missed: [Key]?
 
-    /// Their rows have to fit into one answer.
+    /// One read should not keep a shard's table busy for long.
     private static let keysAtOnce: Int = 256
 
     init(at time: UInt64, source: any RowSource) {

@@ -10,6 +10,8 @@ struct SpanningRun {
     private let found: FoundRows
     private var rows: StagedRows
     private var writes: [any WriteOperation] = []
+    /// For each key, the events of the pops since another write has used it. They may be those of several clients (`KeyLines`).
+    private var popEvents: [Key: [KeyEvent]] = [:]
 
     init(_ source: SpannedRows, valueBytesMax: Int) {
         (self.source, machine, found) = (source, StateMachine(valueBytesMax: valueBytesMax), FoundRows(at: 0, source: source))
@@ -26,7 +28,8 @@ struct SpanningRun {
             byteCount += outcomes[outcomes.count - 1].byteCount
             guard byteCount <= Transaction.readBytesMax else { return SpanningResult(outcome: .failed(.answersTooLarge), writes: []) }
         }
-        return SpanningResult(outcome: command.outcome(ofParts: outcomes), writes: try rows.effects(of: writes, over: found))
+        let effects: [AnyWrite] = try rows.effects(of: writes, over: found, knownEvents: popEvents)
+        return SpanningResult(outcome: command.outcome(ofParts: outcomes), writes: effects)
     }
 
     private mutating func outcome(of command: Command) throws -> Outcome {
@@ -37,23 +40,34 @@ struct SpanningRun {
             return try machine.answer(query, from: rows, at: rows.time)
         }
         writes.append(write.operation)
-        guard let flush = write.operation as? Flush else { return try machine.perform(write, slot: 0, on: &rows) }
-        try found.flush(flush.database, on: &rows)
-        return .done
+        if let flush = write.operation as? Flush {
+            try found.flush(flush.database, on: &rows)
+            popEvents = [:]
+            return .done
+        }
+        let outcome: Outcome = try machine.perform(write, slot: 0, on: &rows)
+        if let pop = write.operation as? any PopOperation {
+            guard let key = pop.source(of: outcome) else { return outcome }
+            popEvents[key, default: []] += try rows.state(of: key) == nil ? pop.events(forRemoved: key) : pop.events(for: key)
+        } else {
+            for use in write.operation.keyUses where use.access.contains(.write) { popEvents[use.key] = nil }
+        }
+        return outcome
     }
 }
 
 extension StagedRows {
     /// What the shards have to write, so that they have these rows. `writes` have made them.
-    func effects(of writes: [any WriteOperation], over found: FoundRows) throws -> [AnyWrite] {
+    func effects(of writes: [any WriteOperation], over found: FoundRows, knownEvents: [Key: [KeyEvent]] = [:]) throws -> [AnyWrite] {
         var lastWrites: [Key: any WriteOperation] = [:]
         for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
         var effects: [AnyWrite] = writes.filter(\.isFlush).map(\.erased)
-        let hasFlush: Bool = !effects.isEmpty
+        let flushed: Set<Database?> = Set(writes.compactMap { $0 as? Flush }.map(\.database))
         for (key, row) in changedRows {
             let events: [KeyEvent] = lastWrites[key].map { row == nil ? $0.events(forRemoved: key) : $0.events(for: key) } ?? []
-            let formerID: UInt64? = try !hasFlush && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
-            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: events).map(\.erased)
+            let isFlushed: Bool = flushed.contains(nil) || flushed.contains(Database(of: key))
+            let formerID: UInt64? = try !isFlushed && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
+            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: knownEvents[key] ?? events).map(\.erased)
         }
         return effects
     }

@@ -47,6 +47,65 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func aScriptAcrossShardsReadsMoreThanOneAnswerHolds() async throws {
+        let shards = "  low: { keys: \"..b\", nodes: [dc1] }\n  high: { keys: \"b..\", nodes: [dc2] }"
+        try await withCluster(try Cluster(shards: shards)) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "b", "2")
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let keys = (0..<80).map { "b\($0)" }
+            for key in keys { cluster.insist("SETRANGE", key, "899999", "x") }
+            let script = "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + redis.call('STRLEN', key) end return sum"
+            let sum = try client.ask(["EVAL", script, "81", "a"] + keys)
+            cluster.expect(sum == .integer(72_000_001), "the script gets \(sum)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aScriptAcrossShardsHasOneTimeInEachShard() async throws {
+        try await withCluster { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "b", "2")
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let script = """
+                for i = 1, 100 do redis.call('SET', 'a' .. i, 1, 'EX', 1000) end
+                return redis.call('PEXPIRETIME', 'a100') - redis.call('PEXPIRETIME', 'a1')
+                """
+            let passed = try client.ask(["EVAL", script, "2", "a", "b"])
+            cluster.expect(passed == .integer(0), "the script gets \(passed)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aFlushOfAnotherDatabaseCopiesNoCollection() async throws {
+        try await withCluster { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "b", "2")
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            // No entry has room for a copy.
+            for field in 0..<70 { cluster.insist("HSET", "b-hash", "\(field)", String(repeating: "v", count: 1_000_000)) }
+            let script = "redis.call('HSET', KEYS[2], 'new', 1) redis.call('SELECT', 1) return redis.call('FLUSHDB')"
+            let reply = try client.ask(["EVAL", script, "2", "a", "b-hash"])
+            cluster.expect(try reply == .ok && client.ask(["HLEN", "b-hash"]) == .integer(71), "the script gets \(reply)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func popsAcrossShardsKeepTheirOrderAndTheirEvents() async throws {
+        try await withCluster { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "b", "2")
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            var listener = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            _ = try client.ask(["CONFIG", "SET", "notify-keyspace-events", "KA"])
+            _ = try listener.ask(["SUBSCRIBE", "__keyspace@0__:b-jobs"])
+            _ = try client.ask(["RPUSH", "a-jobs", "1", "2"])
+            _ = try client.ask(["RPUSH", "b-jobs", "3", "5", "4"])
+            try client.send((0..<6).map { ["LMPOP", "2", "a-jobs", "b-jobs", $0.isMultiple(of: 2) ? "LEFT" : "RIGHT"] })
+            let jobs = try (0..<6).map { _ in try client.reply().items.last?.items.first?.text }
+            cluster.expect(jobs == ["1", "2", "3", "4", "5", nil], "the pops get \(jobs)")
+            let events = (0..<5).map { _ in try? listener.reply().items.last?.text }
+            cluster.expect(events == ["rpush", "lpop", "rpop", "lpop", "del"], "the events are \(events)")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func aFlushLocksNoShardWhileAnotherIsDown() async throws {
         let shards = "  low: { keys: \"..b\", nodes: [dc1] }\n  high: { keys: \"b..\", nodes: [dc2] }"
         try await withCluster(try Cluster(shards: shards)) { cluster in

@@ -1,5 +1,5 @@
 import RESP
-import Rows
+package import Rows
 
 /// What a pop has taken, and from which of its keys.
 struct Popped {
@@ -20,6 +20,16 @@ extension Popped {
         else { return nil }
         self.init(keyIndex: Int(index), values: values)
     }
+}
+
+/// A write that takes elements from the first of its keys that exists.
+package protocol PopOperation: WriteOperation {
+    var keys: [Key] { get }
+}
+
+extension PopOperation {
+    /// Nil if it has taken nothing.
+    package func source(of outcome: Outcome) -> Key? { Popped(outcome, from: keys).flatMap { $0.values.isEmpty ? nil : keys[$0.keyIndex] } }
 }
 
 extension ReplyForm {

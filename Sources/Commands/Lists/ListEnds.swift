@@ -43,7 +43,7 @@ struct ListPush: WriteOperation {
 }
 
 /// Removes elements from the first list that has any. Returns them as `Popped`.
-struct ListPop: WriteOperation {
+struct ListPop: PopOperation {
     var keys: [Key] = []
     var end: ListEnd = .left
     var count: Int64 = 1

@@ -108,7 +108,7 @@ package struct SortedSetAdd: WriteOperation {
 }
 
 /// Removes members from the first sorted set that has any. Returns them as `Popped`, with their scores.
-struct SortedSetPop: WriteOperation {
+struct SortedSetPop: PopOperation {
     var keys: [Key] = []
     var takesHighest: Bool = false
     var count: Int64 = 1

@@ -19,7 +19,7 @@ package protocol SpanningRows: AnyObject {
 package struct SpanningRow: Sendable {
     /// Nil if the key does not exist. No two collections of a run have the same number, whichever shards they are from.
     package let row: FoundRow?
-    /// That of the key's shard when it was read.
+    /// That of the key's shard when the run first read there.
     package let time: UInt64
     /// All elements of a small collection, ascending.
     package let elements: [Element]?

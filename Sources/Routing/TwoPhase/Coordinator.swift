@@ -76,4 +76,12 @@ final class Coordinator {
 
 extension ServiceReply {
     static let belowLevel: ServiceReply = .failed(.below(.third))
+
+    /// Nothing has happened, and less at once may succeed.
+    var isTooLarge: Bool {
+        switch self {
+        case .failed(.tooLarge), .outcome(.failed(.answersTooLarge)): true
+        default: false
+        }
+    }
 }

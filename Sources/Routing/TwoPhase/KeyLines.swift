@@ -15,8 +15,9 @@ final class KeyLines {
         let arrivedAt: Instant
         let completion: (ServiceReply) -> Void
         /// Nil if it has to go alone: it has conditions, or its answer may be too long. So does one that reads in one shard what it needs in
-        /// another. Its effects may be of any size, and a common run would report only the last change of each key.
-        fileprivate let kind: Kind?
+        /// another. Its effects may be of any size, and a common run would report only the last change of each key. Neither holds for the pop
+        /// of one element.
+        fileprivate var kind: Kind?
 
         init(_ mutation: Mutation, _ layout: ShardLayout, arrivedAt: Instant, completion: @escaping (ServiceReply) -> Void) {
             (self.mutation, self.arrivedAt, self.completion) = (mutation, arrivedAt, completion)
@@ -29,7 +30,9 @@ final class KeyLines {
                 }
                 ?? false
             let needsRoom: Bool = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
-            kind = isPlain && !mutation.isFlush ? Kind(shards: Set(keys.map(layout.cluster.ordinal)), needsRoom: needsRoom) : nil
+            let isPop: Bool = (Command.mutation(mutation).operation as? any PopOperation)?.mayAnswerManyElements == false
+            guard isPop || isPlain && !mutation.isFlush else { return }
+            kind = Kind(shards: Set(keys.map(layout.cluster.ordinal)), needsRoom: needsRoom, isPop: isPop)
         }
 
         fileprivate var commands: [Command] { Command.mutation(mutation).asTransaction?.commands ?? [] }
@@ -39,6 +42,7 @@ final class KeyLines {
     fileprivate struct Kind: Equatable {
         let shards: Set<Int?>
         let needsRoom: Bool
+        let isPop: Bool
     }
 
     final class Batch {
@@ -69,6 +73,7 @@ final class KeyLines {
     func finish(_ batch: Batch, with reply: ServiceReply, refusingBefore moment: Instant?) {
         let keys: [Key] = batch.writes.flatMap(\.keys)
         for key in keys { owners[key] = nil }
+        if batch.writes.count > 1, reply.isTooLarge { separate(exchange(&batch.writes, with: [])) }
         var (free, refused): ([Key], [Write]) = (keys.reversed(), [])
         while let key = free.popLast() {
             guard let next = lines[key]?.first else { continue }
@@ -83,6 +88,14 @@ final class KeyLines {
         answer(batch, reply)
         for write in refused { write.completion(.failed(.unavailable("a shard of these keys does not answer: nothing happened"))) }
         startReady()
+    }
+
+    /// They go again, each alone.
+    private func separate(_ writes: [Write]) {
+        for write in writes.reversed() {
+            write.kind = nil
+            for key in write.keys { lines[key, default: []].prepend(write) }
+        }
     }
 
     private func answer(_ batch: Batch, _ reply: ServiceReply) {

@@ -25,6 +25,8 @@ final class SpanningCommand {
     private var concernsAllKeys: Bool
     private var attemptCount: Int = 0
     private var conflictCount: Int = 0
+    /// The answer of a read has not fit into a vote. A run gets the rows beforehand.
+    private var needsRun: Bool = false
     private var runTime: TimeSpan = .zero
     private var lockingTime: TimeSpan = .zero
 
@@ -50,7 +52,7 @@ final class SpanningCommand {
         if command.usedKeys.isEmpty { keys.insert(attempt.layout.firstKey) }
         attempt.layout.locate(concernsAllKeys ? nil : keys) { [self] failure in
             if let failure { return finish(failure) }
-            if let whole = command.asTransaction, let parts = ShardParts(whole, attempt.layout) {
+            if !needsRun, let whole = command.asTransaction, let parts = ShardParts(whole, attempt.layout) {
                 mayWrite || preparesRead
                     ? write(parts, attempt) : coordinator.decisions.awaitCommits(of: command.usedKeys) { [self] in read(parts, attempt) }
             } else {
@@ -177,6 +179,9 @@ final class SpanningCommand {
     private func failed(_ setback: Setback) {
         let isOver: Bool = attemptCount >= Self.attemptsMin && coordinator.clock.now() >= deadline
         switch setback {
+        case .final(let reply) where reply.isTooLarge && !mayWrite && preparesRead && !needsRun:
+            needsRun = true
+            begin()
         case .final(let reply): finish(reply)
         case .conflict:
             conflictCount += 1

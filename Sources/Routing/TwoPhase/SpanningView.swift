@@ -52,7 +52,15 @@ final class SpanningView: SpanningRows {
         let missing: [Key] = keys.filter { byKey[$0] == nil && seen.insert($0).inserted }
         wantedKeys += missing
         guard let grouped = grouped(missing) else { return completion(nil) }
-        ask(grouped.mapValues { read(of: $0, wantsRows: true) }, orElse: { completion(nil) }) { [self] answers in
+        guard failure == nil else { return completion(nil) }
+        let inHalves: () -> Void = { [self] in
+            guard case .final(let reply)? = failure, reply.isTooLarge, missing.count > 1, byteCount <= Self.bytesMax else {
+                return completion(nil)
+            }
+            failure = nil
+            find(Array(missing.prefix(missing.count / 2))) { [self] _ in find(keys, completion: completion) }
+        }
+        ask(grouped.mapValues { read(of: $0, wantsRows: true) }, orElse: inHalves) { [self] answers in
             for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
                 for (index, key) in (grouped[shard] ?? []).enumerated() { remember(key, at: index, of: answer, shard) }
             }
@@ -68,9 +76,10 @@ final class SpanningView: SpanningRows {
             collection.id = UInt64(collections.count)
             shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
         }
+        let time: UInt64 = (shards[shard]?.moment ?? answer.moment).time
         let found: Found = Found(
             key: key, row: row, stamp: answer.stamps[index],
-            shown: SpanningRow(row: shown, time: answer.moment.time, elements: [Element](answer.rows[index].elements)))
+            shown: SpanningRow(row: shown, time: time, elements: [Element](answer.rows[index].elements)))
         byKey[key] = found
         shards[shard]?.found.append(found)
     }

@@ -45,8 +45,13 @@ package struct PartRead: Hashable, Sendable {
         guard case .transaction(let outcomes?) = own else { return own }
         let now: UInt64 = max(time, rows.time)
         let moment: Outcome = .integers([Int64(bitPattern: now), Int64(bitPattern: rows.largestID)])
-        let found: [Outcome] =
-            wantsRows ? try keys.map { .items([try Interpreter.row(of: $0, in: rows), try elements(of: $0, in: rows)]) } : []
+        var (found, byteCount): ([Outcome], Int) = ([], 0)
+        for key in keys where wantsRows {
+            // The coordinator then asks for fewer keys.
+            guard byteCount <= Outcome.transactionBytesMax else { return .failed(.answersTooLarge) }
+            found.append(.items([try Interpreter.row(of: key, in: rows), try elements(of: key, in: rows)]))
+            byteCount += found[found.count - 1].byteCount
+        }
         // A long answer must still fit into its message.
         let ahead: [Outcome] = try pages.map { own.byteCount > ElementPage.bytesMax ? .done : try $0.answer(from: rows) }
         return .transaction([moment, .integers(try stamps(in: rows, at: now)), .items(found)] + outcomes + ahead)
