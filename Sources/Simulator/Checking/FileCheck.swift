@@ -54,11 +54,15 @@ final class FileCheck {
         return size > most ? "bounds: \(path)-wal has \(size) bytes, and \(most) is the most" : nil
     }
 
-    /// Checks the database's size. SQLite reuses free pages, pages are at least half full, and a large row wastes less than two pages.
-    func problem(_ content: Content) -> String? {
+    func hasHeld(_ content: Content) {
         most.bytes = max(most.bytes, content.bytes)
         most.rows = max(most.rows, content.rows)
         most.largeRows = max(most.largeRows, content.largeRows)
+    }
+
+    /// Checks the database's size. SQLite reuses free pages, pages are at least half full, and a large row wastes less than two pages.
+    func problem(_ content: Content) -> String? {
+        hasHeld(content)
         let size = disk.byteCount(of: path)
         let bound = Self.basePages * Self.pageBytes + 2 * (most.bytes + most.rows * 64) + most.largeRows * 2 * Self.pageBytes
         return size > bound ? "bounds: \(path) has \(size) bytes for \(most.rows) rows, and \(bound) is the most" : nil

@@ -73,6 +73,9 @@ struct ClusterRestore {
         let replica = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: shard.witnesses.contains(node.id))
         let medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: nil)
         let origin = try ReplicaRestore.restore(path, to: replica, medium: medium) { node.random.next() }
+        // The table is a copy of the backup, whose sessions the restore has deleted.
+        let table: String = simulation.tablePath(ofShard: simulation.ordinal(of: shard.id), generation: 1)
+        node.fileCheck(table).hasHeld(try TableContents(path: path, vfs: vfs.name).content)
         try files.delete(path)
         return origin.slot
     }
