@@ -5,9 +5,9 @@ final class JoinWorkload: NodeWorkload {
     private var keys: [String] { [0, space.run.plan.familyCount - 1].map { space.key("set", family: $0) } }
     private var isFilled: Bool = false
 
-    /// Each set has too many to come with its row.
-    private static let members: Range<Int> = 0..<260
-    private static let shared: [String] = members.filter { $0.isMultiple(of: 13) }.map { "\($0)" }
+    /// Each set has too many to come with its row, or with the first page that is read ahead. A shared one is the last.
+    private static let members: Range<Int> = 0..<300
+    private static let shared: [String] = members.filter { $0.isMultiple(of: 11) }.map { "\($0)" }
 
     private func weight(_ member: String) -> String { space.key("weight:" + member, family: space.run.plan.familyCount - 1) }
 
