@@ -1,5 +1,6 @@
 import Paxos
 import RESP
+import Replica
 import Sharding
 
 /// Clients work on new keys of several shards in bursts, so that they meet the short moments between the steps of a transaction.
@@ -79,7 +80,10 @@ final class CrossingWorkload: NodeWorkload {
             space.run.startClient(space.name) { [self] in _ = try space.connection($0, at: node).send(Self.setting(keys)) }
             try program.sleep(program.random.span(0...3_000))
             let script: Request = Request(.script, keys: [keys[0]], [["APPEND", keys[0], "2"]])
-            guard try connection.send([Request(["SET", keys[0] + ":", "1"]), script])[1].fate == .refused else { continue }
+            let response: Response = try connection.send([Request(["SET", keys[0] + ":", "1"]), script])[1]
+            // The prepare and the write fill a queue of two. The script is refused at once then, and meets no lock.
+            let hasWaited: Bool = response.answeredAt - response.sentAt >= program.simulation.cluster.settings.requestTimeout / 20
+            guard response.fate == .refused, hasWaited || program.simulation.limits.shard.proposalsMax > 2 else { continue }
             refusedCount += 1
             try program.expect(refusedCount < 3, "locks: all is well, and scripts are refused while they wait for \(keys[0])")
             // After a refusal no script waits for a while.
