@@ -15,6 +15,22 @@ import Testing
         #expect(!CopiedSplits(files).fitTogether)
     }
 
+    @Test func keysMayHavePassedThroughARemovedShard() {
+        let (removed, keys) = (ShardID(name: "removed").rawValue, KeyBounds(lower: [109], upper: [116]))
+        let middle = KeyTransfers([
+            KeyTransfer(.first, keys: keys, attempt: 7, stage: .handedOver),
+            KeyTransfer(.split(to: removed), keys: keys, attempt: 9, stage: .finished),
+        ])
+        let high = KeyTransfers([
+            KeyTransfer(.first, keys: KeyBounds(lower: [116], upper: nil), attempt: 0, stage: .finished),
+            KeyTransfer(.mergeFrom(removed), keys: keys, attempt: 4, stage: .handedOver),
+        ])
+        var files = [ShardID(name: "middle"): middle, ShardID(name: "high"): high]
+        #expect(CopiedSplits(files).fitTogether)
+        files[ShardID(name: "copied before its split")] = KeyTransfers()
+        #expect(!CopiedSplits(files).fitTogether)
+    }
+
     @Test(
         arguments: [
             (nil, nil, true), (.copying, .copying, true), (.finished, .handedOver, true), (.handingOver, .handedOver, true),

@@ -32,6 +32,14 @@ struct WholeNodeTests {
         #expect(result.statistics.faults["cluster restored"] == 1)
     }
 
+    /// The seed removes a shard's source, and the shard through which its first keys have left it.
+    @Test func backupsGoOnAfterRemovals() {
+        let options = wholeNodes(seed: 31_845, profile: .lan)
+        let result = Simulation.run(options)
+        #expect(result.violations == [], "\(options.replayCommand)")
+        #expect(result.statistics.faults["backup under load", default: 0] >= 3)
+    }
+
     /// A new leader applies the steps of the former one, while a script waits at the head of its queue.
     @Test func stepsDoNotPileUpBehindAScript() {
         let options = wholeNodes(seed: 20_012, profile: .lan)

@@ -15,18 +15,9 @@ package struct CopiedSplits {
             let given = outgoing.contains { $0.stage > .copying }
             guard let incoming = own.incoming, !incoming.isFirstRange else { return !given }
             guard incoming.stage >= .handedOver else { return !given && outgoing.contains { $0.attempt >= incoming.attempt } }
-            // Its source may have been removed.
-            let way: [ShardID] = way(of: incoming.keys.lower, from: id)
-            return given || !transfers.contains { !way.contains($0.key) && $0.value.serves(incoming.keys.lower) }
+            // Its source may have been removed, and so may any shard through which the keys have passed since.
+            return given || transfers.values.count { $0.serves(incoming.keys.lower) } <= 1
         }
-    }
-
-    /// The shard, and those to which the key has gone from there.
-    private func way(of key: [UInt8], from first: ShardID) -> [ShardID] {
-        let way: UnfoldFirstSequence<ShardID> = sequence(first: first) { id in
-            transfers[id]?.all.first { $0.hasLeft && $0.keys.contains(key) }?.receiver.map(ShardID.init(rawValue:))
-        }
-        return Array(way.prefix(transfers.count))
     }
 
     /// True for any other transfer, and if the other shard has been removed.
