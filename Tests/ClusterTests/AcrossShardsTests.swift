@@ -106,6 +106,19 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func popsThatAreTooLargeTogetherGoAlone() async throws {
+        try await withCluster { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "b", "2")
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let lengths = Array(900_000..<900_024)
+            for length in lengths { _ = try client.ask(["ZADD", "b-jobs", "0", String(repeating: "v", count: length)]) }
+            try client.send(lengths.map { _ in ["ZMPOP", "2", "a-jobs", "b-jobs", "MIN"] })
+            let popped = try lengths.map { _ in try client.reply().items.last?.items.first?.items.first?.text?.utf8.count }
+            cluster.expect(popped == lengths, "the pops get \(popped)")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func aFlushLocksNoShardWhileAnotherIsDown() async throws {
         let shards = "  low: { keys: \"..b\", nodes: [dc1] }\n  high: { keys: \"b..\", nodes: [dc2] }"
         try await withCluster(try Cluster(shards: shards)) { cluster in

@@ -55,6 +55,14 @@ import Testing
         #expect(next.cluster.shards.flatMap(\.witnesses) == [fourth])
     }
 
+    @Test func aDrainedNodeLeavesTheLinesOfRemovedShards() throws {
+        let running = try file(["  a: { keys: ..m, nodes: [n0, n1], leader: n0, into: b, removed: true }", "  b: { keys: '*' }"])
+        var rows = running.rows
+        try NodeDrain(["n0"], of: running.cluster).edit(&rows)
+        rows.set("nodes/n0", to: "removed")
+        #expect(try running.with(rows, name: "file").cluster.nodes.count == 5)
+    }
+
     @Test func anUnchangedFileGetsNoLine() throws {
         let running = try file(twenty)
         #expect(try applied(running, to: running).text == running.text)

@@ -19,7 +19,8 @@ package struct NodeDrain {
         func list(_ ids: [NodeID]) -> String { "[\(ids.compactMap { cluster.node($0)?.name }.joined(separator: ", "))]" }
         var placement: ReplicaPlacement = ReplicaPlacement(cluster.nodes.filter { !leaving.contains($0.id) })
         for shard in cluster.shards { placement.note(cluster.nodes(of: shard)) }
-        for shard in cluster.shards where cluster.nodes(of: shard).contains(where: leaving.contains) {
+        // The line of a removed shard stays in the file, and must not name a node that is gone.
+        for shard in cluster.shards + cluster.removedShards where cluster.nodes(of: shard).contains(where: leaving.contains) {
             let present: [NodeID] = cluster.nodes(of: shard)
             let kept: [NodeID] = present.filter { !leaving.contains($0) }
             let next: [NodeID] = placement.choose(present.count, leader: nil, witnesses: kept, keeping: kept)

@@ -28,12 +28,21 @@ package struct KeyHolders {
     /// What the tables would say that still serve keys which another table has got. A node's replicas of two shards may be far apart.
     static func caughtUp(_ transfers: [String: KeyTransfers], in cluster: ClusterDescription) -> [String: KeyTransfers] {
         var changed: [String: KeyTransfers] = [:]
-        for shard in cluster.shards {
+        let stretches: [ShardHistory.Stretch] = cluster.history.stretches
+        /// The receiver may have passed the keys on, and have no table any more.
+        func laterTablesHave(_ keys: KeyBounds, of shard: ShardID) -> Bool {
+            stretches.filter { keys.contains($0.keys.lower) }.allSatisfy { stretch in
+                let later: [ShardDescription] = stretch.holders.drop { $0 != shard }.dropFirst().compactMap { cluster.history[$0] }
+                return later.compactMap { transfers[$0.name] }.contains { $0.incoming != nil && $0.hasReceived(KeyBounds(stretch.keys)) }
+            }
+        }
+        for shard in cluster.shards + cluster.removedShards {
             guard let own = transfers[shard.name] else { continue }
             let missed: [KeyTransfer] = finishedTransfers(of: shard, in: cluster).all.filter { move in
                 guard own[move.link]?.hasLeft != true, let receiver = move.receiver.flatMap({ cluster.history[ShardID(rawValue: $0)] })
                 else { return false }
                 return transfers[receiver.name]?[arrival(of: move, from: shard.name)]?.hasArrived == true
+                    || laterTablesHave(move.keys, of: shard.id)
             }
             guard !missed.isEmpty else { continue }
             changed[shard.name] = KeyTransfers(
@@ -79,8 +88,22 @@ package struct KeyHolders {
             }
         }
         let names: Set<String> = Set(cluster.shards.map(\.name))
-        return ranges.allSatisfy { names.contains($0.key) || $0.value.isEmpty }
+        return ranges.allSatisfy { names.contains($0.key) || $0.value.isEmpty } && agreeOnRemovedShards(with: cluster)
             && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(Self.finishedTransfers(of: $0, in: cluster)) }
+    }
+
+    /// A table remembers each shard with which it has exchanged keys. If the file did not, a new shard could take that name, and get no keys.
+    func agreeOnRemovedShards(with cluster: ClusterDescription) -> Bool {
+        let others: Set<UInt32> = Set((cluster.shards + cluster.removedShards.filter(\.isCalledOff)).map(\.id.rawValue))
+        func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link] {
+            transfers.all.map(\.link).filter { link in
+                switch link {
+                case .first: false
+                case .split(let shard), .mergeInto(let shard), .mergeFrom(let shard): !others.contains(shard)
+                }
+            }
+        }
+        return cluster.shards.allSatisfy { transfers[$0.name].map(links) == links(Self.finishedTransfers(of: $0, in: cluster)) }
     }
 
     /// What the table of a shard says once all splits and merges of the cluster file are finished.

@@ -44,22 +44,28 @@ struct MoveLog {
         before.merge?.stage ?? .copying >= .handedOver || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
     }
 
-    /// A shard without a log holds nothing back.
-    static func steps(_ logs: [String: MoveLog], of cluster: ClusterDescription) -> [MoveStep] {
+    /// Whether the shard has begun to serve the keys that come this way.
+    func hasOpened(_ link: KeyTransfer.Link) -> Bool { before[link]?.hasArrived == true || opens[link] != nil }
+
+    /// A shard without a log holds nothing back. With `sourcesMayLag`, neither does one whose log ends before its hand-over.
+    static func steps(_ logs: [String: MoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveStep] {
         (cluster.shards + cluster.removedShards).flatMap { shard -> [MoveStep] in
             let (source, target): (ShardDescription?, ShardDescription?) = (
                 shard.source.flatMap { cluster.history[$0] }, cluster.history.target(of: shard)
             )
-            let split: [MoveStep]? = source.map { steps(from: ($0.name, .split(to: shard.id.rawValue)), to: (shard.name, .first), logs) }
+            let split: [MoveStep]? = source.map {
+                steps(from: ($0.name, .split(to: shard.id.rawValue)), to: (shard.name, .first), logs, sourcesMayLag)
+            }
             let merge: [MoveStep]? = target.map {
-                steps(from: (shard.name, .mergeInto($0.id.rawValue)), to: ($0.name, .mergeFrom(shard.id.rawValue)), logs)
+                steps(from: (shard.name, .mergeInto($0.id.rawValue)), to: ($0.name, .mergeFrom(shard.id.rawValue)), logs, sourcesMayLag)
             }
             return (split ?? []) + (merge ?? [])
         }
     }
 
     private static func steps(
-        from source: (name: String, link: KeyTransfer.Link), to receiver: (name: String, link: KeyTransfer.Link), _ logs: [String: MoveLog]
+        from source: (name: String, link: KeyTransfer.Link), to receiver: (name: String, link: KeyTransfer.Link), _ logs: [String: MoveLog],
+        _ sourceMayLag: Bool
     ) -> [MoveStep] {
         guard let giving = logs[source.name], let taking = logs[receiver.name] else { return [] }
         let (given, opens): (KeyTransfer?, Attempts) = (giving.before[source.link], taking.opens[receiver.link] ?? [:])
@@ -68,6 +74,7 @@ struct MoveLog {
                 given?.attempt != attempt || given?.hasLeft != true
             else { return nil }
             let handOver: UInt64 = giving.handOvers[source.link]?[attempt]?.upperBound ?? .max
+            guard handOver != .max || !sourceMayLag else { return nil }
             return MoveStep(
                 own: PreparedSlot(shard: receiver.name, slot: slots.lowerBound), needs: PreparedSlot(shard: source.name, slot: handOver))
         }

@@ -1,6 +1,8 @@
 package import ClusterFile
 import Foundation
 package import Paxos
+import Replica
+import ShardState
 package import Sharding
 import Storage
 
@@ -21,8 +23,21 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// Whether the backup has the shards of the cluster file. Otherwise its keys have to be copied into those.
     package static func fits(_ path: String, _ cluster: ClusterDescription) throws(ExitFailure) -> Bool {
-        if let file = try singleFile(path) { return cluster.shards.map(\.name) == [file.shardName] }
+        if let file = try singleFile(path) {
+            return cluster.shards.map(\.name) == [file.shardName] && !hasOtherHistory(than: cluster) { _ in path }
+        }
         return Set(try BackupManifest.read(path).shards.map { [$0.name, $0.keys] }) == Set(cluster.shards.map { [$0.name, $0.keys.text] })
+            && !hasOtherHistory(than: cluster) { "\(path)/\($0).sqlite" }
+    }
+
+    /// False for a table that is damaged, or has given some of its shard's keys away: the restore goes on to refuse that one.
+    private static func hasOtherHistory(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
+        var transfers: [String: KeyTransfers] = [:]
+        for shard in cluster.shards {
+            guard let own = try? StoredKeys(backup: path(shard.name)).transfers, own.handedOverPart(of: shard) == nil else { return false }
+            transfers[shard.name] = own
+        }
+        return !KeyHolders(transfers).agreeOnRemovedShards(with: cluster)
     }
 
     /// The name of the backup's cluster, and the paths of its tables by their shards' names. It reads all of them.

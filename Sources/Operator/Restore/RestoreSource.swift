@@ -104,8 +104,14 @@ package struct RestoreSource {
         String, [String: String], Bool
     ) {
         func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String) throws -> (String, [String: String], Bool) {
-            let rewind: Rewind = try Rewind(shards, of: former, to: point)
+            let logsMayLag: Bool = if case .nodes = kind { point == .end } else { false }
+            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: logsMayLag)
             for shard in shards { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
+            for shard in shards where logsMayLag && Slot(rewind.cut[shard.name] ?? 0) < shard.log.last {
+                report(
+                    "\(shard.name): WRITES MAY BE MISSING: its log goes on to slot \(shard.log.last), but another shard's log ends before "
+                        + "its part of a transaction, a split or a merge")
+            }
             for shard in rewind.lagging {
                 report("\(shard): its log ends before keys have left it, so later writes of its other keys are missing")
             }

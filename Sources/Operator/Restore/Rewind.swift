@@ -18,15 +18,15 @@ package struct Rewind {
     /// False if a table had a transaction already whose part another shard's log lacks.
     package let isWhole: Bool
 
-    /// `cluster` has all these shards, and says how they were split and merged.
-    package init(_ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint) throws {
+    /// `cluster` has all these shards, and says how they were split and merged. With `logsMayLag`, their ends may be days apart.
+    package init(_ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false) throws {
         var logs: [String: MoveLog] = [:]
         for shard in shards { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.transfers()) }
         let limited: [RollForward.Shard] = zip(shards, try point.ends(of: shards)).map {
             RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)
         }
         ends = Dictionary(limited.map { ($0.name, $0.end) }) { $1 }
-        let rollForward: RollForward = try RollForward(limited, moves: MoveLog.steps(logs, of: cluster))
+        let rollForward: RollForward = try RollForward(limited, moves: MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag))
         (cut, isWhole) = (rollForward.cut.slots, rollForward.cut.isWhole)
         guard isWhole || point == .end else {
             throw ExitFailure.configuration("a table has a transaction already that other shards get only later: name a later instant")

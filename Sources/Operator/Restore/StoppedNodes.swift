@@ -1,6 +1,7 @@
 import ClusterFile
 import Node
 import Paxos
+import ShardState
 import Sharding
 import Storage
 
@@ -29,7 +30,7 @@ struct StoppedNodes {
             throw ExitFailure.configuration(
                 "the directories have the shard \(unknown), which the cluster does not have: name the file that they ran with")
         }
-        replicas = try cluster.shards.compactMap { shard in
+        replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isCalledOff }).compactMap { shard in
             let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.genesis.isEmpty }
             if let other = own.first(where: { $0.genesis != own[0].genesis }) {
                 throw ExitFailure.configuration(
@@ -54,14 +55,35 @@ struct StoppedNodes {
         for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
-        return try replicas.map { (replica, others) throws(StorageError) in
-            let name: String = replica.owner.shardName
-            let table: BackupTable = BackupTable(path: path(name), medium: .operatingSystem())
-            let log: BackupLog = try replica.copy(to: table, logPath: path(name) + "-log", with: others, medium: .operatingSystem())
-            if case let chosen = others.map(\.chosenUpTo).reduce(replica.chosenUpTo, max), chosen > log.last {
-                report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(log.last.next), and \(chosen) slots were chosen")
+        var shards: [LoggedShard] = []
+        for shard in cluster.shards { if let copy = try copy(shard.name, to: path(shard.name), report) { shards.append(copy) } }
+        // A node that was away still has removed shards. Their old logs would hold the others back, so they count only for missing keys.
+        for shard in cluster.removedShards.reversed() where replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
+            if try !hasAllKeys(of: shard, shards), let copy = try copy(shard.name, to: path(shard.name), report) { shards.append(copy) }
+        }
+        return shards
+    }
+
+    private func copy(_ name: String, to path: String, _ report: (String) -> Void) throws(StorageError) -> LoggedShard? {
+        guard let (replica, others) = replicas.first(where: { $0.best.owner.shardName == name }) else { return nil }
+        let table: BackupTable = BackupTable(path: path, medium: .operatingSystem())
+        let log: BackupLog = try replica.copy(to: table, logPath: path + "-log", with: others, medium: .operatingSystem())
+        if case let chosen = others.map(\.chosenUpTo).reduce(replica.chosenUpTo, max), chosen > log.last {
+            report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(log.last.next), and \(chosen) slots were chosen")
+        }
+        return try LoggedShard(name: name, table: table, log: log)
+    }
+
+    /// Whether each key that has left the removed shard has reached one of `shards`.
+    private func hasAllKeys(of removed: ShardDescription, _ shards: [LoggedShard]) throws(StorageError) -> Bool {
+        var logs: [String: MoveLog] = [:]
+        for shard in shards { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.transfers()) }
+        return cluster.history.stretches.filter { $0.holders.contains(removed.id) }.allSatisfy { stretch in
+            let way: [ShardDescription] = stretch.holders.drop { $0 != removed.id }.compactMap { cluster.history[$0] }
+            return zip(way, way.dropFirst()).contains { former, next in
+                let isSplit: Bool = cluster.history.firstRange(of: next).contains(stretch.keys.lower)
+                return logs[next.name]?.hasOpened(isSplit ? .first : .mergeFrom(former.id.rawValue)) == true
             }
-            return try LoggedShard(name: name, table: table, log: log)
         }
     }
 }

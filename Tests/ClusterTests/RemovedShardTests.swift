@@ -1,0 +1,105 @@
+import Foundation
+import Processes
+import RESP
+import Testing
+
+extension ClusterTests {
+    private static let spreadKeys = ["a", "g", "l", "x"]
+
+    private func set(_ cluster: Cluster, to value: String) { for key in Self.spreadKeys { cluster.insist("SET", key, value) } }
+
+    private func expect(_ cluster: Cluster, toHave values: [String]) throws {
+        guard cluster.waitUntilServing() else { return }
+        let found = try Self.spreadKeys.map { try RESPClient.ask(cluster.nodes[0].client, ["GET", $0]).text }
+        cluster.expect(found == values, "the keys have \(found) instead of \(values)")
+    }
+
+    /// Removes the shards whose lines have a `%`.
+    private func mergeAndRemove(_ cluster: Cluster, _ shards: String) throws {
+        for field in ["", ", removed: true"] { try cluster.apply(shards: shards.replacing("%", with: field)) }
+    }
+
+    /// Stops a node, and returns a copy of its directory.
+    private func copy(_ cluster: Cluster, _ index: Int, as name: String) throws -> String {
+        cluster.kill([cluster.nodes[index]])
+        try FileManager.default.copyItem(atPath: cluster.data(of: cluster.nodes[index]), toPath: "\(cluster.directory)/\(name)")
+        return "\(cluster.directory)/\(name)"
+    }
+
+    private func restart(_ cluster: Cluster, from sources: [String], shards: String, saying text: String = "as of slot") throws {
+        cluster.kill(cluster.nodes)
+        try cluster.writeConfiguration(shards: shards)
+        for node in cluster.nodes {
+            try FileManager.default.removeItem(atPath: cluster.data(of: node))
+            let place = ["--config", cluster.configuration, "--node", node.name, "--data", cluster.data(of: node)]
+            let run = try Program.run([DecreeExecutable.path, "restore"] + sources.flatMap { ["--from", $0] } + place)
+            try #require(run.ending == .exited(0) && run.output.contains(text), "\(run)")
+        }
+        try cluster.startAll()
+    }
+
+    @Test(.timeLimit(.minutes(4))) func aRestoreFreesTheNamesOfRemovedShards() async throws {
+        @Sendable func shards(_ boundary: String, movedFrom former: String? = nil) -> String {
+            "  low: { keys: ..\(boundary) }\n  high: { keys: \(boundary).. }\n"
+                + (former.map { "  between: { keys: \(boundary)..\($0), from: low, into: high% }" } ?? "")
+        }
+        try await withCluster(try Cluster(nodeCount: 1, shards: shards("m"))) { cluster in
+            try cluster.startAll()
+            set(cluster, to: "kept")
+            try mergeAndRemove(cluster, shards("k", movedFrom: "m"))
+            let backup = cluster.directory + "/backup"
+            let take = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", backup])
+            cluster.expect(take.ending == .exited(0), "no backup: \(take)")
+            try restart(cluster, from: [backup], shards: shards("k"))
+            guard cluster.waitUntilServing() else { return }
+            try mergeAndRemove(cluster, shards("f", movedFrom: "k"))
+            try expect(cluster, toHave: ["kept", "kept", "kept", "kept"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func aSurvivorMayHaveMissedMergesAndRemovals() async throws {
+        let first = "  low: { keys: ..f, nodes: [dc1] }\n  middle: { keys: f..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }"
+        try await withCluster(try Cluster(shards: first)) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "0", "g", "0", "x", "0")
+            set(cluster, to: "old")
+            let stale = try copy(cluster, 0, as: "stale")
+            try cluster.start(cluster.nodes[0])
+            guard cluster.waitUntilServing() else { return }
+            try mergeAndRemove(
+                cluster,
+                """
+                  low: { keys: ..f, nodes: [dc1], into: middle% }
+                  middle: { keys: ..k, nodes: [dc1] }
+                  between: { keys: k..m, nodes: [dc2], from: middle, into: high% }
+                  high: { keys: k.., nodes: [dc2] }
+                """)
+            set(cluster, to: "new")
+            let (fresh, other) = (try copy(cluster, 0, as: "fresh"), try copy(cluster, 1, as: "other"))
+            try restart(cluster, from: [stale, other], shards: "  all: { keys: '*' }")
+            try expect(cluster, toHave: ["old", "old", "new", "new"])
+            // What is left of a removed shard must not hold back the shard that has its keys.
+            try restart(cluster, from: [stale, fresh, other], shards: "  all: { keys: '*' }")
+            try expect(cluster, toHave: ["new", "new", "new", "new"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func aSurvivorThatMissedAMergeCostsItsTargetNoWrites() async throws {
+        try await withCluster(try Cluster(shards: "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }")) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "0", "x", "0")
+            set(cluster, to: "old")
+            let stale = (low: try copy(cluster, 0, as: "stale-low"), high: try copy(cluster, 1, as: "stale-high"))
+            for node in cluster.nodes.prefix(2) { try cluster.start(node) }
+            guard cluster.waitUntilServing() else { return }
+            try cluster.apply(shards: "  low: { keys: ..m, nodes: [dc1], into: high }\n  high: { keys: '*', nodes: [dc2] }")
+            set(cluster, to: "new")
+            let (low, high) = (try copy(cluster, 0, as: "low"), try copy(cluster, 1, as: "high"))
+            try restart(cluster, from: [stale.low, high], shards: "  all: { keys: '*' }")
+            try expect(cluster, toHave: ["new", "new", "new", "new"])
+            // Only the source's past has the keys now.
+            try restart(cluster, from: [low, stale.high], shards: "  all: { keys: '*' }", saying: "low: WRITES MAY BE MISSING")
+            try expect(cluster, toHave: ["old", "old", "old", "old"])
+        }
+    }
+}
