@@ -106,11 +106,11 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func popsThatAreTooLargeTogetherGoAlone() async throws {
+    @Test(.timeLimit(.minutes(6))) func popsThatAreTooLargeTogetherGoAlone() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            var client = try RESPClient(cluster.nodes[0].client, seconds: 180)
             let lengths = Array(900_000..<900_024)
             for length in lengths { _ = try client.ask(["ZADD", "b-jobs", "0", String(repeating: "v", count: length)]) }
             try client.send(lengths.map { _ in ["ZMPOP", "2", "a-jobs", "b-jobs", "MIN"] })

@@ -19,6 +19,13 @@ extension ClusterTests {
         for field in ["", ", removed: true"] { try cluster.apply(shards: shards.replacing("%", with: field)) }
     }
 
+    private func backup(of cluster: Cluster) throws -> String {
+        let backup = cluster.directory + "/backup"
+        let take = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", backup])
+        cluster.expect(take.ending == .exited(0), "no backup: \(take)")
+        return backup
+    }
+
     /// Stops a node, and returns a copy of its directory.
     private func copy(_ cluster: Cluster, _ index: Int, as name: String) throws -> String {
         cluster.kill([cluster.nodes[index]])
@@ -47,12 +54,19 @@ extension ClusterTests {
             try cluster.startAll()
             set(cluster, to: "kept")
             try mergeAndRemove(cluster, shards("k", movedFrom: "m"))
-            let backup = cluster.directory + "/backup"
-            let take = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", backup])
-            cluster.expect(take.ending == .exited(0), "no backup: \(take)")
-            try restart(cluster, from: [backup], shards: shards("k"))
+            try restart(cluster, from: [try backup(of: cluster)], shards: shards("k"))
             guard cluster.waitUntilServing() else { return }
             try mergeAndRemove(cluster, shards("f", movedFrom: "k"))
+            try expect(cluster, toHave: ["kept", "kept", "kept", "kept"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func aRestoreMayNameARemovedShardThatTheBackupNeverHad() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  high: { keys: '*' }")) { cluster in
+            try cluster.startAll()
+            set(cluster, to: "kept")
+            let shards = "  low: { keys: ..m, into: high, removed: true }\n  high: { keys: '*' }"
+            try restart(cluster, from: [try backup(of: cluster)], shards: shards, saying: "copied into")
             try expect(cluster, toHave: ["kept", "kept", "kept", "kept"])
         }
     }
