@@ -10,6 +10,9 @@ package struct StagedRows: Rows {
     private var addedCount: Int64 = 0
     /// The same by database.
     private var addedOthers = OtherDatabases()
+    /// Copies of these rows share it until one of them changes an element.
+    private var gaps: ElementGaps?
+    private var removalCount: Int = 0
 
     /// `time` is the one that commands see. It may be earlier than that of `base`, if nothing that they read has expired in between.
     package init(over base: any ReadableRows, at time: UInt64? = nil, limit: WorkLimit? = nil) {
@@ -141,9 +144,11 @@ extension StagedRows {
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        let found = try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: range, limit: limit) { range, limit in
+        let rest: ElementRange = gaps?.narrowed(range, of: collection) ?? range
+        let found = try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: rest, limit: limit) { range, limit in
             collection >= StagedChanges.firstMade ? [] : try base.elements(in: range, of: collection, limit: limit)
         }
+        if let gaps, let first = found.first { gaps.found(first: first.subkey, in: range, of: collection) }
         try self.limit?.spend(found.reduce(Work.lookUp) { $0 + Work.ofReading($1) })
         return found
     }
@@ -156,12 +161,20 @@ extension StagedRows {
     package mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) throws {
         try limit?.spend(Work.write + Work.ofBytes(value.count))
         changes.elements[collection, default: SortedMap()].update(value, for: subkey)
+        unshareGaps()
+        gaps?.put(subkey, of: collection)
     }
 
     package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws {
         try limit?.spend(Work.write)
         changes.elements[collection, default: SortedMap()].update(nil, for: subkey)
+        unshareGaps()
+        removalCount += 1
+        // Staged rows below may count each read as work, and replicas of all releases have to count the same.
+        if removalCount == ElementGaps.removalsMin, type(of: base) != StagedRows.self { gaps = ElementGaps() }
     }
+
+    private mutating func unshareGaps() { if gaps != nil, !isKnownUniquelyReferenced(&gaps) { gaps = gaps?.copy() } }
 
     package mutating func release(_ key: [UInt8]) throws {
         guard try state(of: key) != nil else { return }
@@ -171,6 +184,8 @@ extension StagedRows {
 
     package mutating func removeElements(of collection: Collection) {
         changes.elements[collection.id] = nil
+        unshareGaps()
+        gaps?.forget(collection.id)
         if collection.id < StagedChanges.firstMade { changes.removed.append(collection) }
     }
 }

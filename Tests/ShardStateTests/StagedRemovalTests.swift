@@ -50,6 +50,45 @@ import Testing
         return try StateMachine().perform(write.erased, slot: 1, on: &rows)
     }
 
+    private func queue(of count: Int) throws -> MemoryRows {
+        var rows = MemoryRows()
+        try run("ZADD z", (0..<count).flatMap { [Bytes("\($0)".utf8), Bytes("m\($0)".utf8)] }, on: &rows)
+        return rows
+    }
+
+    @Test(arguments: ["ZPOPMIN z", "ZPOPMAX z", "ZREMRANGEBYRANK z 0 0"])
+    func laterPopsReadNoMoreThanEarlierOnes(_ pop: String) throws {
+        let counting = CountingRows(try queue(of: 1_200))
+        var staged = StagedRows(over: counting)
+        for _ in 0..<400 { try run(pop, on: &staged) }
+        let earlier = exchange(&counting.readCount, with: 0)
+        for _ in 0..<400 { try run(pop, on: &staged) }
+        #expect(counting.readCount < earlier * 3 / 2)
+    }
+
+    @Test func membersThatArePutBackArePoppedAgain() throws {
+        var plain = try queue(of: 300)
+        var staged = StagedRows(over: plain)
+        for round in 0..<100 {
+            // What a copy takes is still there.
+            var copy = staged
+            for line in ["ZPOPMIN z", "ZPOPMIN z", "ZPOPMAX z", "ZPOPMAX z"] { try run(line, on: &copy) }
+            for line in ["ZPOPMIN z", "ZPOPMAX z", "ZADD z \(round * 37 % 300) m\(round * 37 % 300)"] {
+                try #require(try run(line, on: &staged) == run(line, on: &plain), "\(line) in round \(round)")
+            }
+        }
+    }
+
+    /// The work decides where a step ends, so replicas of all releases have to count the same.
+    @Test func rowsOverLimitedRowsPassWhatTheyHaveRemoved() throws {
+        let limit = WorkLimit(.max)
+        var staged = StagedRows(over: StagedRows(over: try queue(of: 200), limit: limit))
+        for _ in 0..<100 { try run("ZPOPMIN z", on: &staged) }
+        let room = limit.room
+        try run("ZPOPMIN z", on: &staged)
+        #expect(room - limit.room == 314)
+    }
+
     /// Replicas of release 0.2.0 remove each member by itself, and have to get the same hash.
     @Test func removingARangeLeavesTheSameElementsAsRemovingEachMember() throws {
         let names = (0..<6_000).map { Bytes("m\($0)".utf8) }
