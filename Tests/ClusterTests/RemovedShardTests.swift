@@ -33,13 +33,16 @@ extension ClusterTests {
         return "\(cluster.directory)/\(name)"
     }
 
-    private func restart(_ cluster: Cluster, from sources: [String], shards: String, saying text: String = "as of slot") throws {
+    private func restart(
+        _ cluster: Cluster, from sources: [String], shards: String, until: String? = nil, saying text: String = "as of slot"
+    ) throws {
         cluster.kill(cluster.nodes)
         try cluster.writeConfiguration(shards: shards)
         for node in cluster.nodes {
             try FileManager.default.removeItem(atPath: cluster.data(of: node))
             let place = ["--config", cluster.configuration, "--node", node.name, "--data", cluster.data(of: node)]
-            let run = try Program.run([DecreeExecutable.path, "restore"] + sources.flatMap { ["--from", $0] } + place)
+            let source = sources.flatMap { ["--from", $0] } + (until.map { ["--until", $0] } ?? [])
+            let run = try Program.run([DecreeExecutable.path, "restore"] + source + place)
             try #require(run.ending == .exited(0) && run.output.contains(text), "\(run)")
         }
         try cluster.startAll()
@@ -114,6 +117,77 @@ extension ClusterTests {
             // Only the source's past has the keys now.
             try restart(cluster, from: [low, stale.high], shards: "  all: { keys: '*' }", saying: "low: WRITES MAY BE MISSING")
             try expect(cluster, toHave: ["old", "old", "old", "old"])
+        }
+    }
+
+    /// A copy of the first node's directory. The node goes on.
+    private func staleCopy(_ cluster: Cluster) throws -> String {
+        let stale = try copy(cluster, 0, as: "stale")
+        try cluster.start(cluster.nodes[0])
+        try #require(cluster.waitUntilServing())
+        return stale
+    }
+
+    private static let twoApart = "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }"
+
+    @Test(.timeLimit(.minutes(4))) func anOldCopyOfAMergedShardCountsOnlyBeforeTheMerge() async throws {
+        try await withCluster(try Cluster(shards: Self.twoApart)) { cluster in
+            func now() -> String { Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)) }
+            try cluster.startAll()
+            set(cluster, to: "old")
+            let (stale, before) = (try staleCopy(cluster), now())
+            let merged = "  low: { keys: ..m, nodes: [dc1], into: high% }\n  high: { keys: '*', nodes: [dc2] }"
+            cluster.insist("MSET", "b", "0", "y", "0")
+            try cluster.apply(shards: merged.replacing("%", with: ""))
+            set(cluster, to: "new")
+            let high = try copy(cluster, 1, as: "high")
+            try cluster.start(cluster.nodes[1])
+            guard cluster.waitUntilServing() else { return }
+            try mergeAndRemove(cluster, merged)
+            let (later, withoutReplica) = (try copy(cluster, 1, as: "later"), try copy(cluster, 2, as: "third"))
+            try restart(cluster, from: [stale, high], shards: "  all: { keys: '*' }", until: now())
+            try expect(cluster, toHave: ["new", "new", "new", "new"])
+            try restart(cluster, from: [stale, later, withoutReplica], shards: "  all: { keys: '*' }", until: before)
+            try expect(cluster, toHave: ["old", "old", "old", "old"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func anOldCopyGivesOnlyWhatNoLaterShardHas() async throws {
+        let high = "  top: { keys: t.., nodes: [dc2] }\n"
+        let first = high + "  low: { keys: ..m, nodes: [dc1] }\n  middle: { keys: m..t, nodes: [dc1] }"
+        try await withCluster(try Cluster(shards: first)) { cluster in
+            func write(_ value: String) {
+                cluster.insist(
+                    "FUNCTION", "LOAD", "REPLACE", "#!lua name=l\nredis.register_function('f', function() return '\(value)' end)")
+                set(cluster, to: value)
+            }
+            try cluster.startAll()
+            write("old")
+            let stale = try staleCopy(cluster)
+            let merged = high + "  low: { keys: ..m, nodes: [dc1], into: middle }\n"
+            try cluster.apply(shards: merged + "  middle: { keys: ..t, nodes: [dc1] }")
+            try cluster.apply(
+                shards: merged + """
+                      middle: { keys: ..f, nodes: [dc1] }
+                      lost: { keys: f..k, from: middle, nodes: [dc1] }
+                      saved: { keys: k..t, from: middle, nodes: [dc2] }
+                    """)
+            write("new")
+            let sources = [stale, try copy(cluster, 1, as: "other")]
+            try restart(cluster, from: sources, shards: "  all: { keys: '*' }", saying: "lost: WRITES MAY BE MISSING, also its parts")
+            try expect(cluster, toHave: ["old", "old", "new", "new"])
+            cluster.expect(try RESPClient.ask(cluster.nodes[0].client, ["FCALL", "f", "0"]).text == "new", "the library is old")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func aRestoreMayGiveARemovedShardOtherKeys() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
+            try cluster.startAll()
+            set(cluster, to: "kept")
+            let shards = "  low: { keys: ..k }\n  high: { keys: k.. }\n  between: { from: low, into: high, keys: "
+            try mergeAndRemove(cluster, shards + "k..m% }")
+            try restart(cluster, from: [try backup(of: cluster)], shards: shards + "k..y, removed: true }", saying: "copied into")
+            try expect(cluster, toHave: ["kept", "kept", "kept", "kept"])
         }
     }
 }

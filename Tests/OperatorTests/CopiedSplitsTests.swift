@@ -15,6 +15,16 @@ import Testing
         #expect(!CopiedSplits(files).fitTogether)
     }
 
+    @Test(arguments: [false, true], [false, true]) func aShardMayComeAndGoBetweenTwoCopies(hasLeft: Bool, hasArrived: Bool) {
+        let (removed, keys) = (ShardID(name: "removed").rawValue, KeyBounds(lower: [107], upper: [109]))
+        var low = [KeyTransfer(.first, keys: KeyBounds(lower: [], upper: [109]), attempt: 0, stage: .finished)]
+        var high = [KeyTransfer(.first, keys: KeyBounds(lower: [109], upper: nil), attempt: 0, stage: .finished)]
+        if hasLeft { low.append(KeyTransfer(.split(to: removed), keys: keys, attempt: 9, stage: .finished)) }
+        if hasArrived { high.append(KeyTransfer(.mergeFrom(removed), keys: keys, attempt: 4, stage: .handedOver)) }
+        let files = [ShardID(name: "low"): KeyTransfers(low), ShardID(name: "high"): KeyTransfers(high)]
+        #expect(CopiedSplits(files).fitTogether == (hasLeft == hasArrived))
+    }
+
     @Test func keysMayHavePassedThroughARemovedShard() {
         let (removed, keys) = (ShardID(name: "removed").rawValue, KeyBounds(lower: [109], upper: [116]))
         let middle = KeyTransfers([

@@ -10,13 +10,23 @@ package struct CopiedSplits {
     /// False if two files would serve the same keys, or none would, or if a receiver would refuse the next attempts of its source.
     package var fitTogether: Bool {
         transfers.allSatisfy { id, own in
-            guard own.all.allSatisfy({ fits(merge: $0, of: id) }) else { return false }
+            guard own.all.allSatisfy({ fits(merge: $0, of: id) && fits(withRemovedShard: $0) }) else { return false }
             let outgoing = transfers.values.compactMap { $0[.split(to: id.rawValue)] }
             let given = outgoing.contains { $0.stage > .copying }
             guard let incoming = own.incoming, !incoming.isFirstRange else { return !given }
             guard incoming.stage >= .handedOver else { return !given && outgoing.contains { $0.attempt >= incoming.attempt } }
             // Its source may have been removed, and so may any shard through which the keys have passed since.
             return given || transfers.values.count { $0.serves(incoming.keys.lower) } <= 1
+        }
+    }
+
+    /// A shard may come, pass keys on and be removed between two copies. True for a transfer with any other shard.
+    private func fits(withRemovedShard own: KeyTransfer) -> Bool {
+        switch own.link {
+        case .first: return true
+        case .split(let other), .mergeInto(let other), .mergeFrom(let other):
+            guard transfers[ShardID(rawValue: other)] == nil, own.hasLeft || own.hasArrived else { return true }
+            return transfers.values.count { $0.incoming != nil && $0.serves(own.keys.lower) } == 1
         }
     }
 

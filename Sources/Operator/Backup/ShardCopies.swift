@@ -119,9 +119,11 @@ package final class ShardCopies {
     // MARK: Finishing
 
     private func check(_ last: ClusterStatus, movedBefore moved: Set<String>?) throws(ExitFailure) {
-        let hasNewShard: Bool = !Set(last.shardNames).isSubset(of: status.shardNames)
+        // A shard that has come and gone meanwhile shows only in the ranges of the others.
+        let hasNewRange: Bool = !Set(last.newestShards.map { [$0.name, $0.keys] }).isSubset(
+            of: status.newestShards.map { [$0.name, $0.keys] })
         if let moved, try !last.endedKeyMoves().isSubset(of: moved) { throw ClusterStatus.keysAreMoving }
-        guard !hasNewShard else { throw ClusterStatus.keysAreMoving }
+        guard !hasNewRange else { throw ClusterStatus.keysAreMoving }
         guard status.shardNames.count > 1, let shard = status.shardNames.first(where: { logs[$0] == nil && last.takesTransactions($0) })
         else { return }
         throw .unavailable("\(shard) was upgraded during the backup, which may lack parts of its transactions: run this again")

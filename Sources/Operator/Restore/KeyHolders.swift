@@ -7,7 +7,9 @@ import Sharding
 /// Which table has the valid rows of which keys, also in the middle of a split or a merge.
 package struct KeyHolders {
     /// By the name of the shard.
-    package let ranges: [String: [KeyBounds]]
+    package private(set) var ranges: [String: [KeyBounds]]
+    /// The shards whose tables still have keys that a later one has got.
+    private(set) var lagging: Set<String> = []
     private let transfers: [String: KeyTransfers]
 
     /// Keys that are being handed over are served by neither shard. The former one has their last state until the other one has opened.
@@ -25,31 +27,21 @@ package struct KeyHolders {
         self.ranges = ranges
     }
 
-    /// What the tables would say that still serve keys which another table has got. A node's replicas of two shards may be far apart.
-    static func caughtUp(_ transfers: [String: KeyTransfers], in cluster: ClusterDescription) -> [String: KeyTransfers] {
-        var changed: [String: KeyTransfers] = [:]
-        let stretches: [ShardHistory.Stretch] = cluster.history.stretches
-        /// The receiver may have passed the keys on, and have no table any more.
-        func laterTablesHave(_ keys: KeyBounds, of shard: ShardID) -> Bool {
-            stretches.filter { keys.contains($0.keys.lower) }.allSatisfy { stretch in
-                let later: [ShardDescription] = stretch.holders.drop { $0 != shard }.dropFirst().compactMap { cluster.history[$0] }
-                return later.compactMap { transfers[$0.name] }.contains { $0.incoming != nil && $0.hasReceived(KeyBounds(stretch.keys)) }
+    /// The replicas of two shards may be far apart. Of the tables that have a key, the last one on its way counts.
+    init(_ transfers: [String: KeyTransfers], laggingIn cluster: ClusterDescription) {
+        self.init(transfers)
+        for stretch in cluster.history.stretches {
+            let keys: KeyBounds = KeyBounds(stretch.keys)
+            var (isReceived, isHeld): (Bool, Bool) = (false, false)
+            for shard in stretch.holders.reversed().compactMap({ cluster.history[$0] }) {
+                guard let own = transfers[shard.name], let held = ranges[shard.name] else { continue }
+                let holds: Bool = held.contains { $0.contains(keys.lower) }
+                if holds, isReceived { lagging.insert(shard.name) }
+                if isHeld { ranges[shard.name] = held.flatMap { $0.subtracting(keys) } }
+                // A table that does not know its range yet claims all keys.
+                if own.incoming != nil { (isReceived, isHeld) = (isReceived || own.hasReceived(keys), isHeld || holds) }
             }
         }
-        for shard in cluster.shards + cluster.removedShards {
-            guard let own = transfers[shard.name] else { continue }
-            let missed: [KeyTransfer] = finishedTransfers(of: shard, in: cluster).all.filter { move in
-                guard own[move.link]?.hasLeft != true, let receiver = move.receiver.flatMap({ cluster.history[ShardID(rawValue: $0)] })
-                else { return false }
-                return transfers[receiver.name]?[arrival(of: move, from: shard.name)]?.hasArrived == true
-                    || laterTablesHave(move.keys, of: shard.id)
-            }
-            guard !missed.isEmpty else { continue }
-            changed[shard.name] = KeyTransfers(
-                own.all.filter { !missed.map(\.link).contains($0.link) }
-                    + missed.map { KeyTransfer($0.link, keys: $0.keys, attempt: $0.attempt, stage: .handedOver) })
-        }
-        return changed
     }
 
     /// The link under which the receiver knows this transfer.
@@ -95,8 +87,8 @@ package struct KeyHolders {
     /// A table remembers each shard with which it has exchanged keys. If the file did not, a new shard could take that name, and get no keys.
     func agreeOnRemovedShards(with cluster: ClusterDescription) -> Bool {
         let others: Set<UInt32> = Set((cluster.shards + cluster.removedShards.filter(\.isCalledOff)).map(\.id.rawValue))
-        func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link] {
-            transfers.all.map(\.link).filter { link in
+        func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link: KeyBounds] {
+            Dictionary(transfers.all.map { ($0.link, $0.keys) }) { $1 }.filter { link, _ in
                 switch link {
                 case .first: false
                 case .split(let shard), .mergeInto(let shard), .mergeFrom(let shard): !others.contains(shard)

@@ -44,8 +44,10 @@ struct MoveLog {
         before.merge?.stage ?? .copying >= .handedOver || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
     }
 
-    /// Whether the shard has begun to serve the keys that come this way.
-    func hasOpened(_ link: KeyTransfer.Link) -> Bool { before[link]?.hasArrived == true || opens[link] != nil }
+    /// Whether the shard has begun to serve the keys that come this way. Only the last attempt can have opened.
+    func hasOpened(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
+        before[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
+    }
 
     /// A shard without a log holds nothing back. With `sourcesMayLag`, neither does one whose log ends before its hand-over.
     static func steps(_ logs: [String: MoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveStep] {

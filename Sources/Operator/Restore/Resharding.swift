@@ -9,14 +9,18 @@ import Storage
 /// Copies the keys of some tables into new ones, for the shards of another cluster file. The same input gives the same rows on every machine.
 enum Resharding {
     /// `sources` are the paths of the tables, by their shards' names. Each new table is `NAME.sqlite` in `directory`.
-    static func copy(_ sources: [String: String], into cluster: ClusterDescription, in directory: String) throws {
+    /// Without `keys`, each table says which keys it has.
+    static func copy(_ sources: [String: String], holding keys: KeyHolders?, into cluster: ClusterDescription, in directory: String) throws
+    {
         let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, medium: .operatingSystem()) }
-        let holders: KeyHolders = KeyHolders(try tables.mapValues { try $0.transfers() })
-        let stamp: Stamp = try tables.values.map { try $0.position().stamp }.max() ?? .zero
+        let holders: KeyHolders = try keys ?? KeyHolders(tables.mapValues { try $0.transfers() })
+        let stamps: [String: Stamp] = try tables.mapValues { try $0.position().stamp }.filter { holders.ranges[$0.key] != nil }
+        let stamp: Stamp = stamps.values.max() ?? .zero
         let feeds: [ShardFeed] = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
         var (time, libraries, progress): (UInt64, [FunctionLibrary]?, PeriodicLine) = (0, nil, PeriodicLine())
-        for (name, path) in sources.sorted(by: { $0.key < $1.key }) {
-            guard let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
+        // The newest table comes first, and gives the libraries.
+        for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
+            guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
             let rows: BackupRows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
             time = max(time, rows.time)
             // A shard that has only just begun may lack them.

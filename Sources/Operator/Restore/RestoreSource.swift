@@ -13,6 +13,9 @@ package struct RestoreSource {
         case nodes([String])
     }
 
+    /// The former cluster's name, and the paths of its tables by shard. A plain backup has no `keys`: its tables are not ours to move.
+    private typealias Tables = (name: String, paths: [String: String], keys: KeyHolders?)
+
     private let kind: Kind
     private let point: RestorePoint
 
@@ -75,14 +78,14 @@ package struct RestoreSource {
     /// `directory` exists, and has no tables.
     func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) {
         try failing {
-            let (name, tables, fits): (String, [String: String], Bool) = try prepareTables(in: directory, for: cluster, report: report)
+            let (name, tables, keys): Tables = try prepareTables(in: directory, for: cluster, report: report)
             let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
-            if fits {
+            if keys?.fit(cluster) == true {
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
             } else {
                 let shards: String = cluster.owners.count == 1 ? "one shard" : "\(cluster.owners.count) shards"
                 report("the keys are copied into the \(shards) of the cluster file")
-                try Resharding.copy(tables, into: cluster, in: directory)
+                try Resharding.copy(tables, holding: keys, into: cluster, in: directory)
             }
             for shard in tables.keys {
                 for suffix in ["", "-log"] { try fileSystem.delete(Self.scratchPath(shard, in: directory) + suffix) }
@@ -99,31 +102,26 @@ package struct RestoreSource {
 
     private static func scratchPath(_ shard: String, in directory: String) -> String { "\(directory)/\(shard).former" }
 
-    /// Returns the name of the former cluster, its tables as of the point, and whether those can serve as they are.
-    private func prepareTables(in directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws -> (
-        String, [String: String], Bool
-    ) {
-        func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String) throws -> (String, [String: String], Bool) {
-            let logsMayLag: Bool = if case .nodes = kind { point == .end } else { false }
-            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: logsMayLag)
-            for shard in shards { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
-            for shard in shards where logsMayLag && Slot(rewind.cut[shard.name] ?? 0) < shard.log.last {
-                report(
-                    "\(shard.name): WRITES MAY BE MISSING: its log goes on to slot \(shard.log.last), but another shard's log ends before "
-                        + "its part of a transaction, a split or a merge")
-            }
-            for shard in rewind.lagging {
-                report("\(shard): its log ends before keys have left it, so later writes of its other keys are missing")
+    /// Brings the tables to the point.
+    private func prepareTables(in directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws -> Tables {
+        func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws -> Tables
+        {
+            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil)
+            let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
+            for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
+            if let nodes { Self.describeLosses(of: used, in: nodes, rewind, report) }
+            for shard in rewind.keys.lagging.sorted() {
+                report("\(shard): its log ends before keys have left it, so the keys that are taken from it lack their later writes")
             }
             if !rewind.isWhole {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
-            return (name, Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }, rewind.keys.fit(cluster))
+            return (name, Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }, rewind.keys)
         }
         switch kind {
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
-            return (name, tables, false)
+            return (name, tables, nil)
         case .followed(let generation):
             try generation.checkFiles()
             if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
@@ -136,7 +134,26 @@ package struct RestoreSource {
             let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster)
             defer { withExtendedLifetime(nodes) {} }
             return try rewind(
-                try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }, of: nodes.cluster, named: nodes.name)
+                try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }, of: nodes.cluster, named: nodes.name, nodes: nodes
+            )
+        }
+    }
+
+    private static func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void) {
+        for shard in shards {
+            let (name, last): (String, Slot) = (shard.name, shard.log.last)
+            if let chosen = nodes.chosenUpTo(in: name), chosen > last {
+                report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(last.next), and \(chosen) slots were chosen")
+            }
+            if let end = rewind.ends[name], Slot(rewind.cut[name] ?? 0) < end {
+                report(
+                    "\(name): WRITES MAY BE MISSING: its log goes on to slot \(end), but another shard's log ends before "
+                        + "its part of a transaction, a split or a merge")
+            }
+        }
+        for name in rewind.absent {
+            report(
+                "\(name): WRITES MAY BE MISSING, also its parts of transactions: no directory has it, so its keys come from a former shard")
         }
     }
 

@@ -16,8 +16,11 @@ struct StoppedNodes {
     private let locks: [NodeLock]
 
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
-    init(_ directories: [String], given: ClusterDescription) throws {
-        locks = try directories.map { try NodeLock(reading: $0) }
+    init(_ paths: [String], given: ClusterDescription) throws {
+        locks = try paths.map { try NodeLock(reading: $0) }
+        // A node may have only the map.
+        let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
+        let directories: [String] = others.isEmpty ? paths : others
         let all: [StoredReplica] = try directories.flatMap { try ReplicaPaths.all(in: $0) }.map { try StoredReplica(directory: $0) }
         if let other = all.first(where: { $0.owner.cluster != all[0].owner.cluster }) {
             throw ExitFailure.configuration("the directories are of two clusters, \(all[0].owner.cluster) and \(other.owner.cluster)")
@@ -55,35 +58,15 @@ struct StoppedNodes {
         for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
-        var shards: [LoggedShard] = []
-        for shard in cluster.shards { if let copy = try copy(shard.name, to: path(shard.name), report) { shards.append(copy) } }
-        // A node that was away still has removed shards. Their old logs would hold the others back, so they count only for missing keys.
-        for shard in cluster.removedShards.reversed() where replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
-            if try !hasAllKeys(of: shard, shards), let copy = try copy(shard.name, to: path(shard.name), report) { shards.append(copy) }
+        return try replicas.map { (replica, others) throws(StorageError) in
+            let table: BackupTable = BackupTable(path: path(replica.owner.shardName), medium: .operatingSystem())
+            let log: BackupLog = try replica.copy(to: table, logPath: table.path + "-log", with: others, medium: .operatingSystem())
+            return try LoggedShard(name: replica.owner.shardName, table: table, log: log)
         }
-        return shards
     }
 
-    private func copy(_ name: String, to path: String, _ report: (String) -> Void) throws(StorageError) -> LoggedShard? {
-        guard let (replica, others) = replicas.first(where: { $0.best.owner.shardName == name }) else { return nil }
-        let table: BackupTable = BackupTable(path: path, medium: .operatingSystem())
-        let log: BackupLog = try replica.copy(to: table, logPath: path + "-log", with: others, medium: .operatingSystem())
-        if case let chosen = others.map(\.chosenUpTo).reduce(replica.chosenUpTo, max), chosen > log.last {
-            report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(log.last.next), and \(chosen) slots were chosen")
-        }
-        return try LoggedShard(name: name, table: table, log: log)
-    }
-
-    /// Whether each key that has left the removed shard has reached one of `shards`.
-    private func hasAllKeys(of removed: ShardDescription, _ shards: [LoggedShard]) throws(StorageError) -> Bool {
-        var logs: [String: MoveLog] = [:]
-        for shard in shards { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.transfers()) }
-        return cluster.history.stretches.filter { $0.holders.contains(removed.id) }.allSatisfy { stretch in
-            let way: [ShardDescription] = stretch.holders.drop { $0 != removed.id }.compactMap { cluster.history[$0] }
-            return zip(way, way.dropFirst()).contains { former, next in
-                let isSplit: Bool = cluster.history.firstRange(of: next).contains(stretch.keys.lower)
-                return logs[next.name]?.hasOpened(isSplit ? .first : .mergeFrom(former.id.rawValue)) == true
-            }
-        }
+    /// A witness may know of slots that no directory has.
+    func chosenUpTo(in shard: String) -> Slot? {
+        replicas.filter { $0.best.owner.shardName == shard }.flatMap { [$0.best] + $0.others }.map(\.chosenUpTo).max()
     }
 }
