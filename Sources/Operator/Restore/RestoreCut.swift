@@ -27,8 +27,8 @@ struct RestoreCut {
         }
         var found: RestoreCut = try cut()
         // Each further shard may move the cut back, to before the keys of another one have arrived.
-        while let needed = spare.lastIndex(where: { !found.laterShardsHaveKeys(of: $0) }) {
-            spare.remove(at: needed)
+        while let needed = found.lastNeeded(of: spare) {
+            spare.removeAll { $0.id == needed }
             found = try cut()
         }
         self = found
@@ -51,6 +51,13 @@ struct RestoreCut {
         (cluster.shards + cluster.removedShards).filter { shard in
             logs[shard.name] == nil && (shard.source != nil || shard.target != nil) && !laterShardsHaveKeys(of: shard)
         }.map(\.name)
+    }
+
+    /// It may have the keys of the earlier ones too.
+    private func lastNeeded(of spare: [ShardDescription]) -> ShardID? {
+        let needed: [ShardID] = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
+        let earlier: Set<ShardID> = Set(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
+        return needed.last { !earlier.contains($0) }
     }
 
     /// Whether each key that the shard ever has is in a later one by the cut.

@@ -14,7 +14,7 @@ package struct Rewind {
     package let added: [String: [SlottedEntry]]
     package let keys: KeyHolders
     /// See `RestoreCut.absent`.
-    let absent: [String]
+    package let absent: [String]
     /// False if a table had a transaction already whose part another shard's log lacks.
     package let isWhole: Bool
 

@@ -75,6 +75,9 @@ struct SimulatedFollower {
         let removed: [Int] = known.removedShards.map { simulation.ordinal(of: $0.id) }
         func needed(_ applied: [Slot]) -> [Slot] { applied.enumerated().map { removed.contains($0) ? .none : $1 } }
         try check(follower.manifest, of: known, at: .end, chosenBefore: needed(complete), medium)
+        let survivors: SurvivorCheck = SurvivorCheck(
+            simulation: simulation, manifest: follower.manifest, directory: Self.directory, cluster: known, medium: medium)
+        if !program.run.isRestored, let problem = try survivors.problem() { try program.fail(problem) }
         for (time, applied) in rounds.suffix(1) + rounds.prefix(1) {
             let point: RestorePoint = .until(time + LogFollower.skewMillisecondsMax)
             for (name, end) in try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium) {
