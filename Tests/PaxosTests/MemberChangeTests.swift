@@ -134,6 +134,19 @@ import Testing
         #expect(members.map(\.node) == Self.all && members.filter(\.isVoter).map(\.node) == nodes(1, 2, 3))
     }
 
+    /// As at a distant node under load, several entries are on their way whenever the leader looks.
+    @Test func aLearnerGetsItsVoteUnderSteadyWrites() throws {
+        var fixture = try makeFixture()
+        let leader = try #require(fixture.leaderOfAll())
+        for _ in 0..<200 {
+            fixture.propose(["a", "b", "c"], at: leader)
+            fixture.step(leader, .membersWanted(nodes(1, 2, 3, 4)))
+            try fixture.live(1)
+            installSnapshots(&fixture)
+        }
+        #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
+    }
+
     /// Nobody waits for a learner's vote, so it has no reason to ask for votes.
     @Test func aLearnerThatWasAwayHearsThatItHasLostItsPlace() throws {
         var fixture = try makeFixtureWithoutLearner()

@@ -143,7 +143,9 @@ extension Group {
 
     private func hasCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {
         guard let leadership, let follower = leadership.followers.first(where: { $0.life == learner.life }) else { return false }
-        return follower.keepsUp(at: now, settings) && follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8
+        guard follower.keepsUp(at: now, settings), let since = follower.currentSince else { return false }
+        // Under steady writes a distant learner always lacks those of one round trip. Waiting longer would not bring it closer.
+        return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8 || now - since >= settings.handoverSteadiness * 4
     }
 
     // MARK: Being removed
