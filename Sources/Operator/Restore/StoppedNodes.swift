@@ -1,4 +1,5 @@
 import ClusterFile
+import Foundation
 import Node
 import Paxos
 import ShardState
@@ -18,8 +19,7 @@ struct StoppedNodes {
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
     init(_ paths: [String], given: ClusterDescription) throws {
         locks = try paths.map { try NodeLock(reading: $0) }
-        // A node may have only the map.
-        let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
+        let others: [String] = try paths.filter { try !Self.hasOnlyMap($0) }
         let directories: [String] = others.isEmpty ? paths : others
         let all: [StoredReplica] = try directories.flatMap { try ReplicaPaths.all(in: $0) }.map { try StoredReplica(directory: $0) }
         if let other = all.first(where: { $0.owner.cluster != all[0].owner.cluster }) {
@@ -51,6 +51,14 @@ struct StoppedNodes {
             )
         }
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
+    }
+
+    /// False for a directory that can't be read: it may have writes that the others lack, so the restore has to fail on it.
+    private static func hasOnlyMap(_ directory: String) throws -> Bool {
+        guard let names = try? FileManager.default.contentsOfDirectory(atPath: directory),
+            names.allSatisfy({ $0 == "lost+found" || FileManager.default.isReadableFile(atPath: "\(directory)/\($0)") })
+        else { return false }
+        return try (try? ReplicaPaths.all(in: directory)) == nil && MapCopy.read(directory) != nil
     }
 
     /// Each table is a copy at its `path`, and its log lies beside it.
