@@ -410,7 +410,7 @@ package final class ShardServer: CommandExecutor {
                 execute(command, isLocal: isLocal, completion: completion)
             }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.time ?? 0 },
             // Blocked clients have to move to the new shard, and no change of a key would wake them.
-            keysHaveLeft: { [weak self] in self?.blockedClients?.changed(nil) }, hasParts: { [unowned self] in transactions.hasParts })
+            keysHaveLeft: { [weak self] in self?.blockedClients?.changed(nil) }, transactions: transactions)
         return KeySenders(settings, host, timing)
     }
 

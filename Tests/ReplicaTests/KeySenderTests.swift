@@ -6,7 +6,6 @@ import ShardState
 import Sharding
 import Testing
 
-/// Both shards are tables in memory. Each thing that the sender asks for waits until the test lets it happen.
 @Suite("Keys on their way to another shard")
 struct KeySenderTests {
     private static let key = Array("m".utf8)
@@ -392,6 +391,25 @@ struct KeySenderTests {
         #expect(move.run { move.sender.holdsWrites } && move.now < Instant.zero + .milliseconds(5_000))
     }
 
+    /// Whenever the leader takes new locks, transactions queue up for three seconds.
+    @Test func aQueueOfTransactionsDoesNotKeepTheKeys() throws {
+        let move = try Move()
+        move.sender.start()
+        let hasFinished = move.run {
+            if !move.sender.barsLocks { move.transactionsEndAt = move.now + .milliseconds(3_000) }
+            return move.sender.stage == .finished
+        }
+        #expect(hasFinished && !move.sender.barsLocks)
+    }
+
+    @Test func transactionsGoOnWhileOnlyALongCommandIsInTheWay() throws {
+        let move = try Move()
+        move.isLockedUnlessHeld = true
+        move.sender.start()
+        #expect(move.run { move.sender.barsLocks })
+        #expect(move.run { !move.sender.barsLocks } && move.now <= Instant.zero + .milliseconds(1_000))
+    }
+
     /// It was restored from a backup, for example.
     @Test func aShardThatServesKeysWithoutThisOneGetsNone() throws {
         let move = try Move()
@@ -404,75 +422,4 @@ struct KeySenderTests {
         #expect(move.isIdle)
         #expect(try move.source.table.answer(.get(key: Self.key)) == .value([1]))
     }
-}
-
-private final class Move: TimingPort {
-    private static let receiver = ShardID(name: "new")
-
-    var source = ShardTable()
-    var target = ShardTable()
-    /// The source before something was deleted, whose elements are still there.
-    var deleted: ReferenceTable?
-    private(set) var sender: KeySender!
-    private var pending: [() -> Void] = []
-    var isLockedUnlessHeld = false
-    var now = Instant.zero
-    /// Of the link to the receiver, which is then 100 ms away.
-    var bytesPerMillisecond: Int64?
-
-    init(elementsAtOnce: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
-        let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
-        let access = TransferAccess(
-            write: { [unowned self] mutation, completion in
-                if case .transfer(.handOver) = mutation, isLockedUnlessHeld, !sender.holdsWrites {
-                    return pending.append { completion(.outcome(.failed(.locked))) }
-                }
-                pending.append { [unowned self] in completion(reply { try self.source.run(mutation) }) }
-            },
-            read: { [unowned self] query, completion in pending.append { [unowned self] in completion(reply { try self.read(query) }) } },
-            receiver: { [unowned self] command, completion in
-                guard case .mutation(let mutation) = command else { return }
-                if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
-                pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
-            })
-        var limits = ShardLimits()
-        limits.movedElementsMax = elementsAtOnce
-        sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: electionTimeout)
-    }
-
-    var isIdle: Bool { pending.isEmpty && sender.deadline == .distantFuture }
-
-    /// Lets one thing happen after the other until `isReached`, or for a bounded number of steps.
-    func run(steps: Int = 1_000, until isReached: () throws -> Bool) rethrows -> Bool {
-        for _ in 0..<steps {
-            if try isReached() { return true }
-            if pending.isEmpty {
-                now = max(now, min(sender.deadline, now + .milliseconds(1_000)))
-                sender.tick()
-            } else {
-                pending.removeFirst()()
-            }
-        }
-        return false
-    }
-
-    private func reply(_ outcome: () throws -> Outcome) -> ServiceReply {
-        do { return .outcome(try outcome()) } catch {
-            Issue.record(error)
-            return .failed(.unavailable("the table failed"))
-        }
-    }
-
-    private func read(_ query: Query) throws -> Outcome {
-        let outcome = try source.table.answer(query)
-        guard let deleted, case .transaction(let parts?) = outcome, case .transaction(let former?) = try deleted.answer(query) else {
-            return outcome
-        }
-        return .transaction(zip(parts, former).map { $0 == .values([]) ? $1 : $0 })
-    }
-
-    var stamp: Stamp { .zero }
-    func random() -> UInt64 { 4 }
-    func requestIteration() {}
-    func wake(at instant: Instant) {}
 }

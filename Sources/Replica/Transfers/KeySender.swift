@@ -22,7 +22,7 @@ package final class KeySender {
     private static let scannedAtOnce = 1024
     private static let pause = TimeSpan.milliseconds(100)
     private static let pauseForLocks: TimeSpan = .milliseconds(10)
-    private static let barTime: TimeSpan = .milliseconds(1000)
+    private static let pauseForDecision: TimeSpan = .milliseconds(1000)
     private static let pauseForUpgrade: TimeSpan = .milliseconds(1000)
     /// A write that the receiver refuses is retried this many times. While no shard serves the keys, a new attempt gives them back sooner.
     private static let triesMax = 20
@@ -96,12 +96,8 @@ package final class KeySender {
     /// Whether the leader has to hold writes of the moving keys back.
     package var holdsWrites: Bool { throttle.holdsUntil != nil }
 
-    /// Whether the leader has to refuse new locks on the moving keys, so that the hand-over finds them free. It does so only half of the time,
-    /// since long commands may be in the way too.
-    var barsLocks: Bool {
-        guard let lockWait, !isHandedOver else { return false }
-        return ((timing.now - lockWait.since).nanoseconds / Self.barTime.nanoseconds).isMultiple(of: 2)
-    }
+    /// Whether the leader has to refuse new locks on the moving keys, so that the hand-over finds them free.
+    package var barsLocks: Bool { !isHandedOver && lockWait?.barsLocks(at: timing.now) == true }
 
     package var deadline: Instant { min(waiting?.until ?? .distantFuture, throttle.holdsUntil ?? .distantFuture) }
 
@@ -137,6 +133,7 @@ package final class KeySender {
     package func endHold() { throttle.endHold() }
 
     package func tick() {
+        if barsLocks, access.hasLocks(keys) { lockWait?.extendBar(at: timing.now) }
         guard let (until, then) = waiting, timing.now >= until else { return }
         waiting = nil
         then()
@@ -340,7 +337,7 @@ package final class KeySender {
             releaseWrites()
             // No write that is held back would bring an overdue decision sooner.
             lockWait = nil
-            guard outcome != .failed(.undecided) else { return wait(Self.barTime) { $0.nextStep() } }
+            guard outcome != .failed(.undecided) else { return wait(Self.pauseForDecision) { $0.nextStep() } }
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return retryLater() }
             (time, slotsUsed) = (UInt64(clamping: numbers[0] ?? 0), UInt64(clamping: numbers[1] ?? 0))
             (stage, isHandedOver) = (.handingOver, true)

@@ -13,8 +13,7 @@ final class KeySenders {
         /// The group's time; 0 if it is not known.
         let time: () -> UInt64
         let keysHaveLeft: () -> Void
-        /// Whether the shard has parts of transactions across shards.
-        let hasParts: () -> Bool
+        let transactions: TransactionRecovery
     }
 
     private let senders: [KeySender]
@@ -48,7 +47,7 @@ final class KeySenders {
             receiver: { command, completion in
                 guard let other = host.shard(receiver) else { return completion(.failed(.unavailable("there is no such shard"))) }
                 other.execute(command, isLocal: false, completion: completion)
-            }, time: host.time)
+            }, time: host.time, hasLocks: host.transactions.hasLocks)
     }
 
     /// The keys whose writes have to wait.
@@ -143,9 +142,8 @@ final class KeySenders {
         return senders.filter { $0.refusal == nil }.compactMap { sender in
             sender.stage.map {
                 KeyMoveProgress(
-                    receiver: sender.receiver.id, isMerge: sender.access.isMerge, hasParts: sender.access.isMerge && host.hasParts(),
-                    stage: $0,
-                    copiedCount: sender.copiedCount)
+                    receiver: sender.receiver.id, isMerge: sender.access.isMerge,
+                    hasParts: sender.access.isMerge && host.transactions.hasParts, stage: $0, copiedCount: sender.copiedCount)
             }
         }
     }

@@ -13,13 +13,16 @@ package struct TransferAccess {
     private let receiver: (Command, @escaping Completion) -> Void
     /// The group's time; 0 if it is not known.
     let time: () -> UInt64
+    /// Whether a transaction that is expected to end has locked one of these keys.
+    let hasLocks: (KeyBounds) -> Bool
 
     package init(
         mergedShard: UInt32? = nil, write: @escaping (Mutation, @escaping Completion) -> Void,
         read: @escaping (Query, @escaping Completion) -> Void, receiver: @escaping (Command, @escaping Completion) -> Void,
-        time: @escaping () -> UInt64 = { 0 }
+        time: @escaping () -> UInt64 = { 0 }, hasLocks: @escaping (KeyBounds) -> Bool
     ) {
         (self.mergedShard, own, self.read, self.receiver, self.time) = (mergedShard, write, read, receiver, time)
+        self.hasLocks = hasLocks
     }
 
     var isMerge: Bool { mergedShard != nil }

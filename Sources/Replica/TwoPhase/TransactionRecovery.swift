@@ -46,6 +46,9 @@ final class TransactionRecovery {
 
     var hasParts: Bool { !parts.isEmpty }
 
+    /// A stalled part does not count: it may stay for good.
+    func hasLocks(in range: KeyBounds) -> Bool { parts.values.contains { $0.open.state != .stalled && $0.open.locks.uses(range) } }
+
     func state(of id: TransactionID) -> OpenTransaction.State? { parts[id]?.open.state }
 
     /// Those that may have been committed, and that the table does not show yet.
