@@ -120,6 +120,24 @@ extension ClusterTests {
         }
     }
 
+    /// Its volume is not mounted. The older copy in the other directory must not stand in for it without a word.
+    @Test(.timeLimit(.minutes(4))) func aSurvivorsReplicaThatCannotBeReadIsNamed() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
+            try cluster.startAll()
+            set(cluster, to: "old")
+            let stale = try staleCopy(cluster)
+            set(cluster, to: "new")
+            let fresh = try copy(cluster, 0, as: "fresh")
+            for shard in ["low", "high"] {
+                try FileManager.default.removeItem(atPath: "\(fresh)/\(shard)")
+                try FileManager.default.createSymbolicLink(atPath: "\(fresh)/\(shard)", withDestinationPath: cluster.directory + "/volume")
+                let place = ["--config", cluster.configuration, "--node", "dc1", "--data", "\(cluster.directory)/without-\(shard)"]
+                let run = try Program.run([DecreeExecutable.path, "restore", "--from", stale, "--from", fresh] + place)
+                cluster.expect(run.ending != .exited(0) && "\(run)".contains("read \(fresh)/\(shard)"), "\(run)")
+            }
+        }
+    }
+
     /// A copy of the first node's directory. The node goes on.
     private func staleCopy(_ cluster: Cluster) throws -> String {
         let stale = try copy(cluster, 0, as: "stale")

@@ -19,7 +19,9 @@ struct StoppedNodes {
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
     init(_ paths: [String], given: ClusterDescription) throws {
         locks = try paths.map { try NodeLock(reading: $0) }
-        let others: [String] = try paths.filter { try !Self.hasOnlyMap($0) }
+        try paths.forEach(Self.requireReadable)
+        // A node may have only the map.
+        let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
         let directories: [String] = others.isEmpty ? paths : others
         let all: [StoredReplica] = try directories.flatMap { try ReplicaPaths.all(in: $0) }.map { try StoredReplica(directory: $0) }
         if let other = all.first(where: { $0.owner.cluster != all[0].owner.cluster }) {
@@ -53,12 +55,18 @@ struct StoppedNodes {
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
     }
 
-    /// False for a directory that can't be read: it may have writes that the others lack, so the restore has to fail on it.
-    private static func hasOnlyMap(_ directory: String) throws -> Bool {
-        guard let names = try? FileManager.default.contentsOfDirectory(atPath: directory),
-            names.allSatisfy({ $0 == "lost+found" || FileManager.default.isReadableFile(atPath: "\(directory)/\($0)") })
-        else { return false }
-        return try (try? ReplicaPaths.all(in: directory)) == nil && MapCopy.read(directory) != nil
+    /// A replica that can't be read may have writes that the others lack.
+    private static func requireReadable(_ directory: String) throws {
+        let files: FileManager = FileManager.default
+        guard let names = try? files.contentsOfDirectory(atPath: directory) else {
+            throw ExitFailure.inputOutput("can't read \(directory): is it there, and a directory?")
+        }
+        for path in names.sorted().filter({ $0 != "lost+found" }).map({ "\(directory)/\($0)" }) {
+            var isDirectory: ObjCBool = false
+            if files.fileExists(atPath: path, isDirectory: &isDirectory), !isDirectory.boolValue { continue }
+            guard (try? files.contentsOfDirectory(atPath: path)) == nil else { continue }
+            throw ExitFailure.inputOutput("can't read \(path), which may have the newest writes: make it readable, or move it away")
+        }
     }
 
     /// Each table is a copy at its `path`, and its log lies beside it.
