@@ -47,8 +47,12 @@ enum BulkKind: CaseIterable {
                 BulkStep(["SCARD", other], [count(1)]), BulkStep(listing, blocks[0..<1]),
             ]
         case .sortedSet:
+            let fill: [String] = ["ZADD", one] + blocks.pairs(0..<4)
+            // Later reads skip what these pops have emptied, until it is filled again.
+            let pops: [[String]] = [["ZPOPMIN", one, "4"], ["ZPOPMAX", one, "4"], ["ZPOPMIN", one], ["ZPOPMAX", one]]
             return [
-                BulkStep(["ZADD", one] + blocks.pairs(0..<4), [count(4)]), BulkStep(["ZUNIONSTORE", other, "1", one], [count(4)]),
+                BulkStep(fill, [count(4)]), BulkStep(together: pops + [fill, listing], blocks[0..<4]),
+                BulkStep(["ZUNIONSTORE", other, "1", one], [count(4)]),
                 BulkStep(["ZREMRANGEBYSCORE", one, "0", count(1)], [count(1)]), BulkStep(["ZPOPMIN", one, count(1)], blocks.pairs(1..<2)),
                 BulkStep(["ZDIFFSTORE", other, "2", other, one], [count(2)]), BulkStep(["ZRANGESTORE", one, other, "0", "-1"], [count(2)]),
                 BulkStep(["ZREM", one] + blocks[0..<1], [count(1)]), BulkStep(listing, blocks[1..<2]),
