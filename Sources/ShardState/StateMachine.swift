@@ -57,6 +57,7 @@ package struct StateMachine: Hashable, Sendable {
         case .settled(let outcome): return outcome
         case .fresh(let index):
             interpreter.noteArrival(of: command.mutation)
+            if case .transfer(let transfer) = command.mutation { try refuseLockRequests(for: transfer, stamp: stamp, &rows, report) }
             let outcome = try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
             sessions.keep(outcome, of: command, at: index)
             return outcome
@@ -75,6 +76,23 @@ package struct StateMachine: Hashable, Sendable {
         guard !deferred.isFull else { return .failed(.outOfOrder) }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
         return .failed(.deferred)
+    }
+
+    /// A hand-over does not wait for transactions that are only queued for its keys. They have promised nothing here, and try again.
+    private mutating func refuseLockRequests<Base: Rows>(
+        for transfer: TransferCommand, stamp: UInt64, _ rows: inout Base, _ report: (Turn, inout Base) throws -> Void
+    ) throws {
+        guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
+        // After a conflict a coordinator would come back at once, and lock more.
+        let outcome: Outcome = Vote.outdated(floor: deferred.parts.floor).outcome
+        var kept: [DeferredOutcomes.Kept] = []
+        for (id, request) in deferred.takeLockRequests(in: keys) {
+            try report(.finished(request.command.id, outcome), &rows)
+            // This wakes the reads that have waited behind it.
+            try report(.part(id, deferred.parts[id]?.open), &rows)
+            kept.append(.init(outcome, of: request.command.id, slot: request.slot, stamp: stamp))
+        }
+        deferred.outcomes.add(kept)
     }
 
     private func obstacle(to command: TransferCommand) -> CommandFailure? {

@@ -391,8 +391,8 @@ struct KeySenderTests {
         #expect(move.run { move.sender.holdsWrites } && move.now < Instant.zero + .milliseconds(5_000))
     }
 
-    /// Whenever the leader takes new locks, transactions queue up for three seconds.
-    @Test func aQueueOfTransactionsDoesNotKeepTheKeys() throws {
+    /// Whenever the leader takes new locks, a transaction holds some for three seconds.
+    @Test func slowTransactionsDoNotKeepTheKeys() throws {
         let move = try Move()
         move.sender.start()
         let hasFinished = move.run {

@@ -112,6 +112,24 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.prepare(2, "SET x 2") == .refused(.failed(.keysElsewhere)))
     }
 
+    @Test func aHandOverRefusesOnlyTheRequestsThatAreQueuedForItsKeys() throws {
+        var shard = try Participant()
+        try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: Array("m".utf8), upper: nil))))
+        try shard.prepare(1, "SET hot 1")
+        try shard.prepare(2, mayWait: true, "MSET hot 2 cold 2 x 2")
+        try shard.apply(.twoPhase(.lock(id(3), .allKeys(isExclusive: true), milliseconds: 1000)))
+        try shard.prepare(4, mayWait: true, "GET hot")
+        try shard.send("INCR cold")
+        #expect(try shard.apply(.transfer(.handOver(receiver: 2, attempt: 2))) != .failed(.locked))
+        #expect(shard.late.map(Vote.init) == [.outdated(floor: 0), .outdated(floor: 0)])
+        let request = CommandID(session: SessionID(node: 1, random: 1), sequence: 4)
+        #expect(try shard.table.answer(.deferredOutcomes([request])) == .values([Outcome.integer(0).bytes]))
+        try shard.apply(.step(workMax: 1000))
+        #expect(shard.late.last == .integer(1))
+        try shard.commit(1)
+        #expect(shard.late.last.map(Vote.init) == .prepared(slot: 10, outcomes: [value("1")]))
+    }
+
     @Test func aLongPartTakesStepsAndItsCommitBringsTheResults() throws {
         var shard = try Participant()
         try shard.send("MSET a 1 b 1 c 1 d 1 e 1 f 1")

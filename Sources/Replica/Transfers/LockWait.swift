@@ -18,6 +18,6 @@ struct LockWait {
     /// New locks are refused only half of the time, since a long command may be in the way for minutes.
     func barsLocks(at now: Instant) -> Bool { ((now - barBeganAt).nanoseconds / Self.barTime.nanoseconds).isMultiple(of: 2) }
 
-    /// A bar has to outlast the transactions that were queued before it, or each pause would fill their queue again.
+    /// A bar has to outlast the locks that were taken before it, or each pause would bring new ones.
     mutating func extendBar(at now: Instant) { barBeganAt = now }
 }

@@ -149,6 +149,22 @@ package struct DeferredCommands: Sendable {
         }
     }
 
+    /// Removes the locks and prepares that wait, and that use one of these keys.
+    mutating func takeLockRequests(in range: KeyBounds) -> [(id: TransactionID, request: DeferredCommand)] {
+        var taken: [(id: TransactionID, request: DeferredCommand)] = []
+        waitingFootprint = Footprint()
+        for command in exchange(&waiting, with: []) {
+            guard case .twoPhase(let step) = command.command.mutation, let id = step.id, command.footprint.uses(range) else {
+                keep(command)
+                continue
+            }
+            byteCount -= command.command.byteCount
+            mayRelease = true
+            taken.append((id, command))
+        }
+        return taken
+    }
+
     /// A transaction has given up locks. It may have passed waiting commands, so those must not see an earlier time than it has.
     mutating func unlocked(at time: UInt64) {
         for index in waiting.indices { waiting[index].progress.time = time }

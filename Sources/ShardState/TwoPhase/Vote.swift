@@ -5,7 +5,7 @@ package enum Vote: Hashable, Sendable {
     case locked
     /// It commits if all others have prepared too. Without outcomes, those come with the commit.
     case prepared(slot: UInt64, outcomes: [Outcome]?)
-    /// It prepares no transaction up to this number any more.
+    /// It prepares no transaction up to this number any more, nor this one. A new attempt may succeed.
     case outdated(floor: UInt64)
     /// Any other refusal. It is for good, since a session applies a command only once.
     case refused(Outcome)
