@@ -167,6 +167,9 @@ extension ClusterTests {
             try expect(cluster, toHave: ["new", "new", "new", "new"])
             try restart(cluster, from: [stale, later, withoutReplica], shards: "  all: { keys: '*' }", until: before)
             try expect(cluster, toHave: ["old", "old", "old", "old"])
+            try FileManager.default.removeItem(atPath: later + "/cluster.map/copy.json")
+            try restart(cluster, from: [stale, later, withoutReplica], shards: "  all: { keys: '*' }", saying: "has no copy of the map")
+            try expect(cluster, toHave: ["new", "new", "new", "new"])
         }
     }
 

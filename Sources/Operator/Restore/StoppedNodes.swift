@@ -15,6 +15,8 @@ struct StoppedNodes {
     /// For each shard, the full replica that has learnt the most, and the rest of its group.
     private let replicas: [(best: StoredReplica, others: [StoredReplica])]
     private let locks: [NodeLock]
+    /// Directories that lack a copy of the map, although others have one.
+    private let withoutMap: [String]
 
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
     init(_ paths: [String], given: ClusterDescription) throws {
@@ -27,7 +29,8 @@ struct StoppedNodes {
         if let other = all.first(where: { $0.owner.cluster != all[0].owner.cluster }) {
             throw ExitFailure.configuration("the directories are of two clusters, \(all[0].owner.cluster) and \(other.owner.cluster)")
         }
-        let map: ClusterMap? = try directories.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
+        let map: ClusterMap? = try paths.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
+        withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
         let names: Set<String> = Set(all.map(\.owner.shardName))
         let isGiven: Bool = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
         let cluster: ClusterDescription = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
@@ -71,6 +74,9 @@ struct StoppedNodes {
 
     /// Each table is a copy at its `path`, and its log lies beside it.
     func shards(report: (String) -> Void, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+        for directory in withoutMap {
+            report("\(directory) has no copy of the map: if all the others have missed a merge, leave them out, or its writes are lost")
+        }
         for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
