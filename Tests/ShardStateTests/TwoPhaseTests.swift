@@ -130,6 +130,17 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late.last.map(Vote.init) == .prepared(slot: 10, outcomes: [value("1")]))
     }
 
+    @Test func requestsStayQueuedWhileALongCommandKeepsTheMovingKeys() throws {
+        var shard = try Participant()
+        try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: Array("m".utf8), upper: nil))))
+        try shard.send("MSET u 1 v 1 w 1 x 1 y 1 z 1")
+        shard.workMax = 10
+        #expect(try shard.send("DEL u v w x y z") == .failed(.deferred))
+        #expect(try shard.prepare(1, mayWait: true, "SET x 2") == .refused(.failed(.deferred)))
+        #expect(try shard.apply(.transfer(.handOver(receiver: 2, attempt: 2))) == .failed(.locked))
+        #expect(shard.late.isEmpty)
+    }
+
     @Test func aLongPartTakesStepsAndItsCommitBringsTheResults() throws {
         var shard = try Participant()
         try shard.send("MSET a 1 b 1 c 1 d 1 e 1 f 1")

@@ -41,7 +41,7 @@ struct SnapshotDownload {
         _ fileSystem: any StorageFileSystem, began: (SnapshotDownload) -> Void, meanwhile: () throws -> Void
     ) throws -> SnapshotDownload {
         let hosts: [String] = status.replicas(of: shard).filter(\.replica.hasKeys).map(\.node.client)
-        var reasons: [String] = []
+        var reasons: [String] = hosts.isEmpty ? ["none of those that answer has its table"] : []
         for node in hosts.filter({ $0 == endpoint }) + hosts.filter({ $0 != endpoint }) {
             do {
                 let snapshot: SnapshotDownload = try SnapshotDownload(

@@ -149,8 +149,9 @@ package struct DeferredCommands: Sendable {
         }
     }
 
-    /// Removes the locks and prepares that wait, and that use one of these keys.
+    /// Removes the locks and prepares that wait, and that use one of these keys. While a long command runs there, that would free nothing.
     mutating func takeLockRequests(in range: KeyBounds) -> [(id: TransactionID, request: DeferredCommand)] {
+        guard !running.contains(where: { $0.footprint.uses(range) }) else { return [] }
         var taken: [(id: TransactionID, request: DeferredCommand)] = []
         waitingFootprint = Footprint()
         for command in exchange(&waiting, with: []) {
