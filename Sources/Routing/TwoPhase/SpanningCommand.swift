@@ -27,6 +27,7 @@ final class SpanningCommand {
     private var conflictCount: Int = 0
     /// The answer of a read has not fit into a vote. A run gets the rows beforehand.
     private var needsRun: Bool = false
+    private var firstRefusedAt: Instant?
     private var runTime: TimeSpan = .zero
     private var lockingTime: TimeSpan = .zero
 
@@ -188,7 +189,10 @@ final class SpanningCommand {
             coordinator.counts.conflicts += 1
             if isOver { finish(.failed(.busy("other commands have used its keys again and again: nothing happened"))) } else { begin() }
         case .again(let reply):
-            guard !isOver else { return finish(reply) }
+            // A command that has spent its time in a queue still gets that of a hand-over.
+            let since: Instant = firstRefusedAt ?? coordinator.clock.now()
+            firstRefusedAt = since
+            guard !isOver || coordinator.clock.now() < since + coordinator.requestTimeout / 2 else { return finish(reply) }
             coordinator.clock.later(RouterClock.retryDelay * Int64(min(attemptCount, 10))) { [self] in begin() }
         }
     }
