@@ -78,6 +78,17 @@ import Testing
         #expect(try shell(copy.tablePath(), "SELECT applied_up_to FROM state") == "30")
     }
 
+    @Test func aTableThatWasIdleSinceItsStartIsWrittenOnceNothingMoreComes() throws {
+        let first = try replicas.open()
+        first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 3), chosenUpTo: Slot(3)))
+        let copy = try replicas.crashed()
+        let replica = try copy.open()
+        for _ in 0..<100 { copy.executor.runDelayed() }
+        replica.table.apply((4...40).map { set($0, "key\($0)", "value") })
+        copy.executor.runDelayed()
+        #expect(try shell(copy.tablePath(), "SELECT applied_up_to FROM state") == "40")
+    }
+
     /// The third node of a group writes its first batch after a third of the usual number of entries. Entries that a start applies again
     /// must not count towards that.
     @Test(arguments: [16_384, 1])

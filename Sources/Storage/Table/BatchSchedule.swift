@@ -22,7 +22,7 @@ struct BatchSchedule {
     /// replicas of a group write at the same time.
     private var share: Int
     /// How many intervals of the start-up period remain. During it nothing counts as quiet and the share is 100%, so that the replayed
-    /// entries are not written during elections.
+    /// entries are not written during elections. The first batch ends it, since no intervals pass while a table is idle.
     private var startIntervals: Int = 0
     private let limits: StorageLimits
 
@@ -74,6 +74,7 @@ struct BatchSchedule {
 
     mutating func batchTaken() {
         share = Self.intervalsMax
+        startIntervals = 0
         hasCommands = false
         entryCount = 0
         byteCount = 0
