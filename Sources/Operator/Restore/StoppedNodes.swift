@@ -26,8 +26,10 @@ struct StoppedNodes {
         let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
         let directories: [String] = others.isEmpty ? paths : others
         let all: [StoredReplica] = try directories.flatMap { try ReplicaPaths.all(in: $0) }.map { try StoredReplica(directory: $0) }
-        if let other = all.first(where: { $0.owner.cluster != all[0].owner.cluster }) {
-            throw ExitFailure.configuration("the directories are of two clusters, \(all[0].owner.cluster) and \(other.owner.cluster)")
+        let mapsAlone: [ClusterMap] = try paths.filter { !directories.contains($0) }.compactMap { try MapCopy.read($0)?.map }
+        let owners: [String] = try all.map(\.owner.cluster) + mapsAlone.map { try $0.rows.cluster(source: "the map").name }
+        if let other = owners.first(where: { $0 != owners[0] }) {
+            throw ExitFailure.configuration("the directories are of two clusters, \(owners[0]) and \(other)")
         }
         let map: ClusterMap? = try paths.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
         withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
