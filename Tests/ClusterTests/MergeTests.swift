@@ -64,6 +64,25 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func aChangeWaitsForTheLeaderOfAnEarlierMove(isRemoval: Bool) async throws {
+        try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
+            try cluster.startAll()
+            guard cluster.waitUntilServing() else { return }
+            let merged = "  low: { keys: ..m, into: high }\n  high: { keys: '*' }"
+            let split = "  low: { keys: ..c }\n  high: { keys: m.. }\n  middle: { keys: c..m, from: low }"
+            try cluster.apply(shards: isRemoval ? merged : split)
+            let next =
+                isRemoval
+                ? merged.replacing("into: high", with: "into: high, removed: true")
+                : split.replacing("c..m", with: "c..g") + "\n  last: { keys: g..m, from: middle }"
+            let path = cluster.directory + "/next.yaml"
+            try cluster.writeConfiguration(shards: next, to: path)
+            cluster.kill(Array(cluster.nodes.filter { cluster.status($0)?.shard("low")?.role == "leader" }.prefix(1)))
+            let plan = try Program.run([DecreeExecutable.path, "apply", "--config", path, "--plan"], seconds: 90)
+            cluster.expect(plan.ending == .exited(0), "during an election: \(plan)")
+        }
+    }
+
     /// The new shard's only node is down, so the split can't end.
     @Test(.timeLimit(.minutes(3))) func aSplitIsCalledOff() async throws {
         let stuck = "  low: { keys: ..m }\n  high: { keys: m.., from: low, nodes: [dc3] }"

@@ -14,6 +14,7 @@ package struct ClusterChange {
     private var changes: ShardChanges
 
     private static let interval: UInt32 = 300_000
+    private static let electionSecondsMax: Int = 10
 
     /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` is the timeout for a move without progress. With `epoch`, the map has to be
     /// at that epoch.
@@ -34,7 +35,7 @@ package struct ClusterChange {
 
     /// Prints the plan. Returns false if there is nothing to do.
     package func showPlan() throws(ExitFailure) -> Bool {
-        let status = map.status().withMap
+        let status: ClusterStatus = try statusAfterElections()
         try check(status)
         // New nodes can join only once the map has them.
         if let obstacle = missingMajority(status, among: map.running) { throw .unavailable(obstacle) }
@@ -105,12 +106,29 @@ package struct ClusterChange {
 
     // MARK: Before anything is changed
 
+    /// A change may need an earlier move to be over. Only a leader says that, so an election would look like a move that has not begun.
+    private func statusAfterElections() throws(ExitFailure) -> ClusterStatus {
+        let deadline: Int = time(nil) + min(waitSeconds, Self.electionSecondsMax)
+        while true {
+            let status: ClusterStatus = map.status().withMap
+            let awaited: [KeyMove] = removals.awaitedMoves(status) + cluster.shards.compactMap { awaitedSplit(before: $0, status) }
+            let unknown: [KeyMove] = awaited.filter { move in !move.isReported && map.running.shards.contains { $0.name == move.shard } }
+            if unknown.isEmpty || time(nil) >= deadline {
+                guard let move = unknown.first(where: { $0.leader == nil }) else { return status }
+                throw .unavailable("\(move.source) has no leader to say that its keys have moved: look with decree status")
+            }
+            usleep(Self.interval)
+        }
+    }
+
     private func check(_ status: ClusterStatus) throws(ExitFailure) {
         if !removed.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
         if let obstacle = removals.obstacle(status) { throw .configuration(obstacle) }
         for shard in cluster.shards {
             try check(shard, status)
-            try checkSource(of: shard, status)
+            guard let move = awaitedSplit(before: shard, status) else { continue }
+            throw .configuration(
+                "\(move.receiver) has yet to get its keys from \(move.source): finish that split before you add \(shard.name)")
         }
     }
 
@@ -128,12 +146,9 @@ package struct ClusterChange {
     }
 
     /// A shard can pass on only keys that it has.
-    private func checkSource(of shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
-        guard !map.running.shards.contains(where: { $0.id == shard.id }),
-            let source = cluster.shards.first(where: { $0.id == shard.source }),
-            let move = KeyMove(splitOff: source, of: cluster, status)
-        else { return }
-        throw .configuration("\(source.name) has yet to get its keys from \(move.source): finish that split before you add \(shard.name)")
+    private func awaitedSplit(before shard: ShardDescription, _ status: ClusterStatus) -> KeyMove? {
+        guard !map.running.shards.contains(where: { $0.id == shard.id }) else { return nil }
+        return cluster.shards.first { $0.id == shard.source }.flatMap { KeyMove(splitOff: $0, of: cluster, status) }
     }
 
     private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {

@@ -9,6 +9,8 @@ package struct KeyMove: Hashable, Sendable {
     package let isMerge: Bool
     /// The source's leader, if it is known. It moves the keys.
     package let leader: String?
+    /// False if it has not begun, and also if the source has no leader, or a new one that has yet to read its table.
+    let isReported: Bool
     private let keys: String
 
     /// Nil if the shard has its keys.
@@ -29,6 +31,7 @@ package struct KeyMove: Hashable, Sendable {
         let moves: [StatusDocument.KeyMove] = leader.flatMap { status.replica(of: source, on: $0)?.keyMoves } ?? []
         let own: StatusDocument.KeyMove? = moves.first { $0.shard == receiver && $0.isMerge ?? false == isMerge }
         guard own?.stage != StatusDocument.KeyMove.finished else { return nil }
+        isReported = own != nil
         (self.receiver, self.source, self.isMerge, self.keys) = (receiver, source, isMerge, keys.text)
     }
 

@@ -28,19 +28,23 @@ package struct ShardRemovals {
         for shard in earlier where KeyMove(merging: shard, of: running, status)?.leader != nil {
             return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
         }
-        for shard in shards where !shard.isCalledOff {
-            let advice: String = "run decree apply without its removed: first"
-            guard let known = running.shards.first(where: { $0.id == shard.id }), known.target == shard.target else {
-                return "\(shard.name) has not been merged yet: \(advice)"
-            }
+        let advice: String = "run decree apply without its removed: first"
+        for shard in shards where !shard.isCalledOff && merging(shard) == nil { return "\(shard.name) has not been merged yet: \(advice)" }
+        return awaitedMoves(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
+    }
+
+    /// For each merged shard, the first move that has to end before its removal.
+    func awaitedMoves(_ status: ClusterStatus) -> [KeyMove] {
+        shards.filter { !$0.isCalledOff }.compactMap(merging).compactMap { known in
             let receivers: [ShardDescription] = [known] + running.history.receivers(of: known)
             let splits: [KeyMove] = receivers.compactMap { KeyMove(splitOff: $0, of: running, status) }
-            guard let move = splits.first ?? KeyMove(merging: known, of: running, status) else { continue }
-            return move.leader == nil
-                ? "\(move.source) has no leader to say that its keys have moved: look with decree status"
-                : "keys have yet to move from \(move.source) to \(move.receiver): \(advice)"
+            return splits.first ?? KeyMove(merging: known, of: running, status)
         }
-        return nil
+    }
+
+    /// Nil unless the running nodes know of the shard's merge.
+    private func merging(_ shard: ShardDescription) -> ShardDescription? {
+        running.shards.first { $0.id == shard.id && $0.target == shard.target }
     }
 
     /// Why a merged shard is still needed. That passes within seconds, unless another participant is down.
