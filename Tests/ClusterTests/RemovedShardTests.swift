@@ -170,6 +170,13 @@ extension ClusterTests {
             try FileManager.default.removeItem(atPath: later + "/cluster.map/copy.json")
             try restart(cluster, from: [stale, later, withoutReplica], shards: "  all: { keys: '*' }", saying: "has no copy of the map")
             try expect(cluster, toHave: ["new", "new", "new", "new"])
+
+            let map = withoutReplica + "/cluster.map/copy.json"
+            let foreign = try String(contentsOfFile: map, encoding: .utf8).replacing("chaos", with: "foreign")
+            try foreign.write(toFile: map, atomically: true, encoding: .utf8)
+            let place = ["--config", cluster.configuration, "--out", cluster.directory + "/mixed"]
+            let mixed = try Program.run([DecreeExecutable.path, "restore", "--from", later, "--from", withoutReplica] + place)
+            cluster.expect(mixed.ending == .exited(78) && mixed.output.contains("of two clusters"), "with another cluster's map: \(mixed)")
         }
     }
 
