@@ -84,7 +84,7 @@ package final class Router: CommandService {
     func layout() -> ShardLayout { ShardLayout(cluster, routes: routes.routes) }
 
     /// How long a command waits for keys that are being handed over.
-    private var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
+    var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
 
     /// Reaches the shard directly, even if its source still serves its keys.
     package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }

@@ -47,6 +47,7 @@ final class Coordinator {
     }
 
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
+    var handOverMax: TimeSpan { router.handOverMax }
 
     func layout() -> ShardLayout { router.layout() }
 

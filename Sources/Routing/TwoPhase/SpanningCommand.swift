@@ -192,7 +192,7 @@ final class SpanningCommand {
             // A command that has spent its time in a queue still gets that of a hand-over.
             let since: Instant = firstRefusedAt ?? coordinator.clock.now()
             firstRefusedAt = since
-            guard !isOver || coordinator.clock.now() < since + coordinator.requestTimeout / 2 else { return finish(reply) }
+            guard !isOver || coordinator.clock.now() < since + coordinator.handOverMax else { return finish(reply) }
             coordinator.clock.later(RouterClock.retryDelay * Int64(min(attemptCount, 10))) { [self] in begin() }
         }
     }
