@@ -87,7 +87,9 @@ package final class ShardServer: CommandExecutor {
         self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
         backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
-        replica.onAnswer = { [unowned self] in if !watches.takes($0), !keyLists.takes($0), !backups.takes($0) { answer($0) } }
+        replica.onAnswer = { [unowned self] in
+            if !watches.takes($0), !keyLists.takes($0), !backups.takes($0), blockedClients?.typeChecks.takes($0) != true { answer($0) }
+        }
         clients.onChanges = { [unowned self] in onChanges($0) }
         if let range = settings.firstRange {
             claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [unowned self] in

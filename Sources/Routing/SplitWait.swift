@@ -23,16 +23,24 @@ struct SplitWait {
 
     /// `shards` are by ordinal.
     func execute(at shards: [any CommandExecutor], completion: @escaping (ServiceReply) -> Void) {
-        var isAnswered: Bool = false
-        for part in parts where !isAnswered || part.wait == nil {
+        var (answerCount, isOver): (Int, Bool) = (0, false)
+        for part in parts where !isOver || part.wait == nil {
             shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
-                guard !exchange(&isAnswered, with: true) else { return }
-                // The other leaders would keep elements for a client that does not hear of them.
-                for other in parts where other.wait != nil && other.ordinal != part.ordinal {
-                    shards[other.ordinal].execute(.query(.read(other.stop)), isLocal: false) { _ in }
-                }
-                completion(reply)
+                guard !isOver else { return }
+                answerCount += 1
+                // After 0 a new client ignores keys of another type. So each leader has to say it of its own keys.
+                let isLast: Bool = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == parts.count
+                isOver = isLast
+                if answerCount == 1 { stop(at: shards, besides: part.ordinal) }
+                if isLast { completion(reply) }
             }
+        }
+    }
+
+    /// The other leaders would keep elements for a client that does not hear of them. They answer its wait now.
+    private func stop(at shards: [any CommandExecutor], besides ordinal: Int) {
+        for other in parts where other.wait != nil && other.ordinal != ordinal {
+            shards[other.ordinal].execute(.query(.read(other.stop)), isLocal: false) { _ in }
         }
     }
 }

@@ -38,8 +38,10 @@ import Testing
             shard.run(for: .milliseconds(0))
         }
 
-        func run(_ line: String) {
-            shard.server.execute(.mutation(.request(line)), isLocal: false) { _ in }
+        func run(_ line: String) { run(.request(line)) }
+
+        func run(_ mutation: Mutation) {
+            shard.server.execute(.mutation(mutation), isLocal: false) { _ in }
             shard.run(for: .milliseconds(0))
         }
     }
@@ -71,6 +73,21 @@ import Testing
         clients.leave(2, "q")
         clients.leave(1, "q")
         #expect(clients.told.isEmpty && clients.stillNew == [2])
+    }
+
+    /// The coordinator answers before the shard has the decision.
+    @Test(arguments: [1, 600] as [Int64]) func newClientsSeeTheTypeThatAPreparedTransactionWrites(count: Int64) throws {
+        let clients = try Clients()
+        let id = TransactionID(number: 1, coordinator: 7)
+        let part = Transaction(conditions: [], commands: [.mutation(.request("SET q text"))])
+        clients.run(.twoPhase(.prepare(PrepareRequest(id: id, participants: ["other", "shard1"], mayWait: false, transaction: part))))
+        for arrival in 1...count { clients.arrive(arrival, for: ["q"]) }
+        clients.run("SET unlocked text")
+        clients.wait(1_000, for: "unlocked")
+        #expect(clients.told == [1_000])
+        clients.run(.twoPhase(.commit(id, [])))
+        clients.shard.run(for: .milliseconds(200))
+        #expect(clients.told == [1_000] + Array(1...count))
     }
 
     @Test func aClientThatComesWithAnElementOvertakesNoOther() throws {

@@ -217,7 +217,10 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         self.queries += queries
         guard !holdsReads else { return }
         pending.append { [unowned self] in
-            server.completed(.answers(queries.map { (try? machine.answer($0, from: rows, at: time.time)) ?? .done }))
+            func isLocked(_ query: Query) -> Bool { machine.deferred.lock(query, for: time.wait) }
+            if queries.contains(where: isLocked) { server.completed(.pendingQueries(queries.filter(isLocked))) }
+            let outcomes = queries.map { isLocked($0) ? .failed(.locked) : (try? machine.answer($0, from: rows, at: time.time)) ?? .done }
+            server.completed(.answers(outcomes))
         }
     }
 

@@ -1,5 +1,4 @@
 import Commands
-internal import DequeModule
 import Paxos
 import Rows
 import ShardState
@@ -10,7 +9,7 @@ import ShardState
 /// Nothing is lost with the leader: the nodes retry at its successor, with their clients' arrival times.
 final class BlockedClients {
     private static let questionsMax: Int = 256
-    private static let retryDelay: TimeSpan = .milliseconds(50)
+    static let retryDelay: TimeSpan = .milliseconds(50)
 
     /// Unowned, because the replica keeps the completions of `read`, which keep this object.
     private unowned let replica: Replica
@@ -19,8 +18,7 @@ final class BlockedClients {
 
     private var lines: WaitingLines = WaitingLines()
     private var reservations: Reservations = Reservations()
-    /// The clients that have just come. A key of another type is an error for them, and not for those that have waited.
-    private var newcomers: Deque<Waiter> = []
+    private(set) lazy var typeChecks: TypeChecks = TypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
     /// Set after a check that the table had no time for.
     private var retryAt: Instant?
     private var isChecking = false
@@ -42,8 +40,8 @@ final class BlockedClients {
         // A client that asks again has not got its element.
         release(command.keys, of: waiter.client)
         lines.insert(waiter)
-        if waiter.isNew { newcomers.append(waiter) }
         check()
+        if waiter.isNew { typeChecks.add(waiter) }
     }
 
     /// The client has timed out or disconnected. Another client can have its element.
@@ -97,7 +95,9 @@ final class BlockedClients {
         check()
     }
 
-    var deadline: Instant { min(lines.firstDue?.until ?? .distantFuture, reservations.deadline, retryAt ?? .distantFuture) }
+    var deadline: Instant {
+        min(lines.firstDue?.until ?? .distantFuture, reservations.deadline, retryAt ?? .distantFuture, typeChecks.deadline)
+    }
 
     func tick() {
         let now = replica.timing.now
@@ -105,6 +105,7 @@ final class BlockedClients {
         while let key = reservations.endOneDue(at: now) { lines.recheck(key: key) }
         if now >= retryAt ?? .distantFuture { retryAt = nil }
         check()
+        typeChecks.tick()
     }
 
     // MARK: Waking
@@ -114,35 +115,24 @@ final class BlockedClients {
 
     private func check() {
         guard !isChecking, retryAt == nil else { return }
-        let waited = lines.takeUnchecked(atMost: Self.questionsMax)
-        var (questions, new): ([AwaitElements], [Waiter]) = (waited, [])
-        while questions.count < 2 * Self.questionsMax, let waiter = newcomers.popFirst() {
-            guard !waiter.isGone else { continue }
-            new.append(waiter)
-            questions += waiter.questions.map(\.ofNewcomer)
-        }
+        let questions: [AwaitElements] = lines.takeUnchecked(atMost: Self.questionsMax)
         guard !questions.isEmpty else { return }
         isChecking = true
         read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [self] outcome in
             isChecking = false
             if outcome == .failed(.keysElsewhere) {
                 // Another shard has some of the keys. The nodes ask again, and find it.
-                for waiter in waited.flatMap(lines.waiters(asking:)) + new { answer(waiter, isWoken: false) }
+                for waiter in questions.flatMap(lines.waiters(asking:)) { answer(waiter, isWoken: false) }
                 return check()
             }
             guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else {
-                for question in waited { lines.recheck(question) }
-                newcomers += new
+                for question in questions { lines.recheck(question) }
                 retryAt = replica.timing.now + Self.retryDelay
                 return replica.timing.requestIteration()
             }
             var answers: Answers = [:]
             for case (let question, .integers(let counts)) in zip(questions, outcomes) { answers[question] = counts.first }
-            wake(asking: waited, answers)
-            for waiter in new where waiter.questions.contains(where: { answers[$0.ofNewcomer] == .some(nil) }) {
-                answer(waiter, isWoken: true)
-            }
-            for waiter in new { waiter.isNew = false }
+            wake(asking: questions, answers)
             check()
         }
     }
@@ -163,8 +153,4 @@ final class BlockedClients {
             open = open.filter(hasElement)
         }
     }
-}
-
-extension AwaitElements {
-    fileprivate var ofNewcomer: AwaitElements { AwaitElements(keys: keys, awaited: awaited) }
 }

@@ -46,19 +46,22 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs
+    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
     /// Tests and planted bugs name lower seeds.
     private static let firstCrossingSeed: UInt64 = 30_000
     private static let firstAgeingSeed: UInt64 = 50_000
+    private static let firstTypesSeed: UInt64 = 60_000
 
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
         let weighted: [WorkloadKind] =
             [.appends, .jobs, .jobs, .spans, .spans, .tokens]
-            + allCases.filter { ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs].contains($0) }
+            + allCases.filter {
+                ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types].contains($0)
+            }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let seed: UInt64 = run.simulation.options.seed
         var kinds: [WorkloadKind] =
@@ -67,6 +70,7 @@ enum WorkloadKind: String, CaseIterable {
             + (seed >= ClusterPlan.firstRecentSeed && random.isTrue(perMille: 300) ? [.pipelines] : [])
             + (seed >= firstCrossingSeed && random.isTrue(perMille: 600) ? [.crossings] : [])
         if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }
+        if seed >= firstTypesSeed, seed % 4 == 3 { kinds.append(.types) }
         let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
@@ -101,6 +105,7 @@ enum WorkloadKind: String, CaseIterable {
         case .joins: JoinWorkload(space, variant: variant)
         case .priorities: PriorityWorkload(space, variant: variant)
         case .pairs: PairWorkload(space, variant: variant)
+        case .types: WrongTypeWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }
     }

@@ -1,0 +1,45 @@
+import Commands
+import Paxos
+import Replica
+import Routing
+import ShardState
+import Sharding
+import Testing
+
+@Suite struct SplitWaitTests {
+    /// Plays the leaders of both shards.
+    private final class Shards: CommandExecutor, NodeDescriber {
+        let featureLevel = FeatureLevel.newest.rawValue
+        var waits: [(ServiceReply) -> Void] = []
+        var stopCount = 0
+
+        func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+            if command.operation is AwaitElements { waits.append(completion) }
+            if command.operation is StopAwaiting { stopCount += 1 }
+        }
+
+        func reportChanges(_ isWanted: Bool) {}
+        func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+        func statusJSON(completion: @escaping (String) -> Void) {}
+        func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
+    }
+
+    @Test(arguments: [false, true], [-1, 0, 1] as [Int64])
+    func aClientIsNewUntilEachLeaderHasCheckedItsKeys(hasWaited: Bool, second: Int64) throws {
+        let shards = Shards()
+        let described = try [("low", "..m"), ("high", "m..")].map {
+            ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $1), preferredLeader: nil)
+        }
+        let router = Router(
+            cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
+            describer: shards, random: { 3 }, clock: RouterClock(now: { .zero }, later: { _, _ in }))
+        var replies: [ServiceReply] = []
+        let wait = AwaitElements(keys: ["a", "x"].map { Array($0.utf8) }, arrival: 1, hasWaited: hasWaited)
+        router.execute(.command(.query(.read(wait)))) { replies.append($0) }
+        try #require(shards.waits.count == 2)
+        shards.waits[0](.outcome(.integer(0)))
+        #expect(shards.stopCount == 1)
+        shards.waits[1](.outcome(.integer(second)))
+        #expect(replies == [.outcome(.integer(hasWaited ? 0 : second))] && shards.stopCount == 1)
+    }
+}
