@@ -55,6 +55,11 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         leader(of: shard).flatMap { replica(of: shard, on: $0) }?.members?.contains { $0.node == node } ?? true
     }
 
+    /// Those of the newest configuration that a replica has. It needs no leader. Nil if no replica answers.
+    package func voters(of shard: String) -> [String]? {
+        nodes.compactMap { replica(of: shard, on: $0.name) }.filter(\.hasReplica).max { $0.configuration < $1.configuration }?.voters
+    }
+
     /// If two replicas both report that they lead, the one with the higher ballot does.
     package func leader(of shard: String) -> String? {
         let leaders = nodes.filter { replica(of: shard, on: $0.name)?.role == "leader" }

@@ -100,7 +100,9 @@ package struct ClusterChange {
         return ["new shards wait for \(unreachable); until then commands for all keys, like SCAN, fail"]
     }
 
-    private var removals: ShardRemovals { ShardRemovals(from: map.running, to: cluster) }
+    private var removals: ShardRemovals {
+        ShardRemovals(from: map.running, isOfFile: map.former.epoch <= ClusterMap.firstEpoch, to: cluster)
+    }
 
     private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }
 
@@ -135,10 +137,8 @@ package struct ClusterChange {
     private func checkRemovals(_ status: ClusterStatus) throws(ExitFailure) {
         let removed = removed
         for shard in map.running.shards {
-            let replicas = status.nodes.compactMap { status.replica(of: shard.name, on: $0.name) }.filter(\.hasReplica)
-            let voters = replicas.max { $0.configuration < $1.configuration }?.voters
             let placed = map.running.nodes(of: shard).compactMap { map.running.node($0)?.name }
-            guard let node = (voters ?? placed).first(where: removed.contains) else { continue }
+            guard let node = (status.voters(of: shard.name) ?? placed).first(where: removed.contains) else { continue }
             throw .configuration(
                 "\(node) still has a replica of \(shard.name): keep the node in \(path) until decree balance --drain \(node) --apply has moved that"
             )
@@ -153,21 +153,27 @@ package struct ClusterChange {
 
     private func check(_ shard: ShardDescription, _ status: ClusterStatus) throws(ExitFailure) {
         let move = ReplicaMove(shard, of: cluster, status)
-        guard Set(move.present) != Set(move.wanted), !move.present.isEmpty else { return }
+        guard let members = formerMembers(in: move, status) else { return }
         let level: UInt16 = status.replicas(of: shard.name).compactMap(\.replica.featureLevel).max() ?? 1
         for node in status.nodes.compactMap(\.status) where move.wanted.contains(node.node) && node.supportedFeatureLevel ?? 1 < level {
             throw .configuration("\(shard.name) can't move to \(node.node), which runs decree \(node.version): upgrade that node first")
         }
         func datacenters(_ names: [String]) -> Set<String> { Set(names.compactMap { cluster.node(named: $0)?.datacenter }) }
-        if let only = datacenters(move.wanted).first, datacenters(move.wanted).count == 1, datacenters(move.present).count > 1 {
+        if let only = datacenters(move.wanted).first, datacenters(move.wanted).count == 1, datacenters(members).count > 1 {
             throw .configuration(
                 "\(shard.name) would have all its replicas in \(only), and be lost with it: name nodes of several datacenters in \(path)")
         }
     }
 
+    /// Nil if they stay, or if the shard has none yet. An election must not let a move pass unchecked.
+    private func formerMembers(in move: ReplicaMove, _ status: ClusterStatus) -> [String]? {
+        let members: [String] = move.present.isEmpty ? status.voters(of: move.shard) ?? [] : move.present
+        return members.isEmpty || Set(members) == Set(move.wanted) ? nil : members
+    }
+
     /// Only the nodes of `known` have to answer.
     private func missingMajority(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
-        for move in changes.moves(status) where Set(move.present) != Set(move.wanted) && !move.present.isEmpty {
+        for move in changes.moves(status) where formerMembers(in: move, status) != nil {
             let unreachable = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
             guard unreachable.count * 2 >= move.wanted.count else { continue }
             return

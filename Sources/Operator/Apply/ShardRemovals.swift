@@ -6,12 +6,14 @@ package import Sharding
 /// The shards that a cluster file marks as removed, and the running nodes still have. The map may lose a shard only once no keys can be there.
 package struct ShardRemovals {
     private let running: ClusterDescription
+    /// `running` is one node's file, since no change has been written into the map yet.
+    private let isOfFile: Bool
     private let shards: [ShardDescription]
     /// Merged shards that `running` has removed already.
     private let earlier: [ShardDescription]
 
-    package init(from running: ClusterDescription, to next: ClusterDescription) {
-        self.running = running
+    package init(from running: ClusterDescription, isOfFile: Bool = false, to next: ClusterDescription) {
+        (self.running, self.isOfFile) = (running, isOfFile)
         earlier = running.removedShards.filter { !$0.isCalledOff }
         shards = next.removedShards.filter { shard in !running.removedShards.contains { $0.id == shard.id } }
     }
@@ -25,7 +27,10 @@ package struct ShardRemovals {
     /// Why a merged shard can't be removed yet. Nil if all can.
     package func obstacle(_ status: ClusterStatus) -> String? {
         // `running` may be the edited file of a node that has no replica of the shard.
-        for shard in earlier where KeyMove(merging: shard, of: running, status)?.leader != nil {
+        for shard in earlier {
+            guard let move = KeyMove(merging: shard, of: running, status) else { continue }
+            // Without a leader, a replica is a leftover only if the map has removed it.
+            guard move.leader != nil || isOfFile && status.voters(of: shard.name) != nil else { continue }
             return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
         }
         let advice: String = "run decree apply without its removed: first"

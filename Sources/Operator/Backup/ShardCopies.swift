@@ -122,7 +122,9 @@ package final class ShardCopies {
         // A shard that has come and gone meanwhile shows only in the ranges of the others.
         let hasNewRange: Bool = !Set(last.newestShards.map { [$0.name, $0.keys] }).isSubset(
             of: status.newestShards.map { [$0.name, $0.keys] })
-        if let moved, try !last.endedKeyMoves().isSubset(of: moved) { throw ClusterStatus.keysAreMoving }
+        if let moved, try !last.endedKeyMoves().isSubset(of: moved) {
+            throw .unavailable("keys have moved between shards during the backup, or it began during an election: run this again")
+        }
         guard !hasNewRange else { throw ClusterStatus.keysAreMoving }
         guard status.shardNames.count > 1, let shard = status.shardNames.first(where: { logs[$0] == nil && last.takesTransactions($0) })
         else { return }

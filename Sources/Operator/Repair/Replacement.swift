@@ -78,7 +78,10 @@ package struct Replacement {
 
     private func shards(of status: ClusterStatus) -> [String] {
         let shards: [StatusDocument.Shard] = status.nodes.first { $0.name == node }?.status?.shards ?? []
-        return shards.filter { status.isMember(node, $0.name) && ($0.hasReplica || status.leader(of: $0.name) != nil) }.map(\.name)
+        return shards.filter { shard in
+            guard status.leader(of: shard.name) == nil else { return status.isMember(node, shard.name) }
+            return shard.hasReplica || status.voters(of: shard.name)?.contains(node) == true
+        }.map(\.name)
     }
 
     private func step(_ shard: String, in status: ClusterStatus) -> Step { Self.step(of: node, shard, in: status) }
