@@ -235,7 +235,7 @@ package final class Router: CommandService {
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void
     ) {
         let (cluster, executors): (ClusterDescription, [any CommandExecutor]) = (cluster, lanes)
-        if let wait = SplitWait(command, ordinals: ordinals) { return wait.execute(at: executors, completion: completion) }
+        if let wait = SplitWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
         let split: () -> SplitCommand? = { SplitCommand(command, keys: keys, ordinals: ordinals) }
         // `WATCH` need not begin for all keys at once. After `READONLY` each shard stands by itself.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }

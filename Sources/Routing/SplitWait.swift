@@ -1,10 +1,14 @@
 import Commands
+import Paxos
 import Replica
 import Rows
 import ShardState
 
 /// A blocked client's wait for keys of several shards. It waits in the queue of each shard's leader, until one of them answers.
 struct SplitWait {
+    /// How long a new client waits for the other leaders' answers. It is in no queue meanwhile.
+    private static let answerTimeMax: TimeSpan = .milliseconds(500)
+
     /// `wait` is nil if the client has stopped waiting.
     private var parts: [(ordinal: Int, wait: AwaitElements?, stop: StopAwaiting)] = []
 
@@ -22,7 +26,7 @@ struct SplitWait {
     }
 
     /// `shards` are by ordinal.
-    func execute(at shards: [any CommandExecutor], completion: @escaping (ServiceReply) -> Void) {
+    func execute(at shards: [any CommandExecutor], clock: RouterClock, completion: @escaping (ServiceReply) -> Void) {
         var (answerCount, isOver): (Int, Bool) = (0, false)
         for part in parts where !isOver || part.wait == nil {
             shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
@@ -32,7 +36,8 @@ struct SplitWait {
                 let isLast: Bool = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == parts.count
                 isOver = isLast
                 if answerCount == 1 { stop(at: shards, besides: part.ordinal) }
-                if isLast { completion(reply) }
+                guard !isLast else { return completion(reply) }
+                clock.later(Self.answerTimeMax) { if !exchange(&isOver, with: true) { completion(.outcome(.integer(-1))) } }
             }
         }
     }

@@ -38,6 +38,13 @@ import Testing
             shard.run(for: .milliseconds(0))
         }
 
+        func prepare(_ line: String) -> TransactionID {
+            let id = TransactionID(number: 1, coordinator: 7)
+            let part = Transaction(conditions: [], commands: [.mutation(.request(line))])
+            run(.twoPhase(.prepare(PrepareRequest(id: id, participants: ["other", "shard1"], mayWait: false, transaction: part))))
+            return id
+        }
+
         func run(_ line: String) { run(.request(line)) }
 
         func run(_ mutation: Mutation) {
@@ -78,9 +85,7 @@ import Testing
     /// The coordinator answers before the shard has the decision.
     @Test(arguments: [1, 600] as [Int64]) func newClientsSeeTheTypeThatAPreparedTransactionWrites(count: Int64) throws {
         let clients = try Clients()
-        let id = TransactionID(number: 1, coordinator: 7)
-        let part = Transaction(conditions: [], commands: [.mutation(.request("SET q text"))])
-        clients.run(.twoPhase(.prepare(PrepareRequest(id: id, participants: ["other", "shard1"], mayWait: false, transaction: part))))
+        let id = clients.prepare("SET q text")
         for arrival in 1...count { clients.arrive(arrival, for: ["q"]) }
         clients.run("SET unlocked text")
         clients.wait(1_000, for: "unlocked")
@@ -88,6 +93,22 @@ import Testing
         clients.run(.twoPhase(.commit(id, [])))
         clients.shard.run(for: .milliseconds(200))
         #expect(clients.told == [1_000] + Array(1...count))
+    }
+
+    @Test(arguments: [false, true]) func aKeyThatStaysLockedStillShowsItsType(isStalled: Bool) throws {
+        let clients = try Clients()
+        clients.run("SET text a")
+        let id = clients.prepare("DEL text q")
+        if isStalled { clients.run(.twoPhase(.stall(id))) }
+        clients.wait(1, for: "text")
+        clients.wait(2, for: "q")
+        clients.shard.run(for: .milliseconds(10))
+        #expect(clients.told == [1])
+        let before = clients.shard.queries.count
+        clients.shard.run(for: .milliseconds(200))
+        #expect(clients.shard.queries[before...].contains { if case .transaction = $0 { true } else { false } } == !isStalled)
+        clients.leave(2, "q")
+        #expect(clients.stillNew == [2])
     }
 
     @Test func aClientThatComesWithAnElementOvertakesNoOther() throws {

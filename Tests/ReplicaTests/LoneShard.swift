@@ -217,9 +217,12 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         self.queries += queries
         guard !holdsReads else { return }
         pending.append { [unowned self] in
-            func isLocked(_ query: Query) -> Bool { machine.deferred.lock(query, for: time.wait) }
-            if queries.contains(where: isLocked) { server.completed(.pendingQueries(queries.filter(isLocked))) }
-            let outcomes = queries.map { isLocked($0) ? .failed(.locked) : (try? machine.answer($0, from: rows, at: time.time)) ?? .done }
+            let outcomes: [Outcome] = queries.map { query in
+                guard machine.deferred.lock(query) else { return (try? machine.answer(query, from: rows, at: time.time)) ?? .done }
+                return .failed(machine.deferred.stall(query, for: .writers) ? .undecided : .locked)
+            }
+            let locked = zip(queries, outcomes).filter { $1 == .failed(.locked) }.map(\.0)
+            if !locked.isEmpty { server.completed(.pendingQueries(locked)) }
             server.completed(.answers(outcomes))
         }
     }

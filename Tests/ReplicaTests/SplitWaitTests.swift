@@ -12,6 +12,7 @@ import Testing
         let featureLevel = FeatureLevel.newest.rawValue
         var waits: [(ServiceReply) -> Void] = []
         var stopCount = 0
+        var timers: [() -> Void] = []
 
         func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
             if command.operation is AwaitElements { waits.append(completion) }
@@ -24,22 +25,24 @@ import Testing
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }
 
-    @Test(arguments: [false, true], [-1, 0, 1] as [Int64])
-    func aClientIsNewUntilEachLeaderHasCheckedItsKeys(hasWaited: Bool, second: Int64) throws {
+    /// With nil the second leader is silent.
+    @Test(arguments: [false, true], [-1, 0, 1, nil] as [Int64?])
+    func aClientIsNewUntilEachLeaderHasCheckedItsKeys(hasWaited: Bool, second: Int64?) throws {
         let shards = Shards()
         let described = try [("low", "..m"), ("high", "m..")].map {
             ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $1), preferredLeader: nil)
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
-            describer: shards, random: { 3 }, clock: RouterClock(now: { .zero }, later: { _, _ in }))
+            describer: shards, random: { 3 }, clock: RouterClock(now: { .zero }, later: { shards.timers.append($1) }))
         var replies: [ServiceReply] = []
         let wait = AwaitElements(keys: ["a", "x"].map { Array($0.utf8) }, arrival: 1, hasWaited: hasWaited)
         router.execute(.command(.query(.read(wait)))) { replies.append($0) }
         try #require(shards.waits.count == 2)
         shards.waits[0](.outcome(.integer(0)))
         #expect(shards.stopCount == 1)
-        shards.waits[1](.outcome(.integer(second)))
-        #expect(replies == [.outcome(.integer(hasWaited ? 0 : second))] && shards.stopCount == 1)
+        if let second { shards.waits[1](.outcome(.integer(second))) }
+        for timer in shards.timers { timer() }
+        #expect(replies == [.outcome(.integer(hasWaited ? 0 : second ?? -1))] && shards.stopCount == 1)
     }
 }

@@ -5,15 +5,21 @@ import ShardState
 
 /// Checks whether a client that has just blocked has a key of another type. That is an error for it, and not for one that has waited.
 ///
-/// The reads are linearizable, unlike those that only wake clients: the table may lack a write that has been acknowledged.
+/// Only a linearizable read rules that out: the table may lack a write that has been acknowledged.
 final class TypeChecks {
+    private enum Read: Equatable {
+        case exact
+        /// It passes locks, which may never end. So it can find another type, but not rule one out.
+        case hint(retries: Bool)
+    }
+
     private static let readsMax: Int = 256
 
     private unowned let replica: Replica
     private let onWrongType: (Waiter) -> Void
-    private var ready: Deque<Waiter> = []
+    private var ready: Deque<(waiter: Waiter, read: Read)> = []
     /// Each read has the ID of its waiter's request.
-    private var reading: [QueryID: Waiter] = [:]
+    private var reading: [QueryID: (waiter: Waiter, read: Read)] = [:]
     /// Their keys were locked, or their reads were refused.
     private var failed: Deque<Waiter> = []
     private var retryAt: Instant = .distantFuture
@@ -21,7 +27,7 @@ final class TypeChecks {
     init(_ replica: Replica, onWrongType: @escaping (Waiter) -> Void) { (self.replica, self.onWrongType) = (replica, onWrongType) }
 
     func add(_ waiter: Waiter) {
-        ready.append(waiter)
+        ready.append((waiter, .exact))
         startReads()
     }
 
@@ -29,19 +35,22 @@ final class TypeChecks {
 
     func tick() {
         if replica.timing.now >= retryAt {
-            while ready.count < Self.readsMax, let waiter = failed.popFirst() { if !waiter.isGone { ready.append(waiter) } }
+            while ready.count < Self.readsMax, let waiter = failed.popFirst() { if !waiter.isGone { ready.append((waiter, .exact)) } }
             retryAt = failed.isEmpty ? .distantFuture : replica.timing.now + BlockedClients.retryDelay
         }
         startReads()
     }
 
     private func startReads() {
-        while let waiter = ready.first, waiter.isGone || reading.count < Self.readsMax {
+        while let (waiter, read) = ready.first, waiter.isGone || reading.count < Self.readsMax {
             ready.removeFirst()
+            guard !waiter.isGone else { continue }
             // A node repeats an overdue request. One read serves both copies.
-            guard !waiter.isGone, reading.updateValue(waiter, forKey: waiter.id) == nil else { continue }
+            let earlier: Read? = reading[waiter.id]?.read
+            reading[waiter.id] = (waiter, earlier ?? read)
+            guard earlier == nil else { continue }
             let questions: [Command] = waiter.questions.map {
-                .query(.read(AwaitElements(keys: $0.keys, arrival: waiter.client.arrival, awaited: $0.awaited)))
+                .query(.read(AwaitElements(keys: $0.keys, arrival: read == .exact ? waiter.client.arrival : 0, awaited: $0.awaited)))
             }
             replica.read(.transaction(Transaction(conditions: [], commands: questions)), for: waiter.id)
         }
@@ -50,14 +59,24 @@ final class TypeChecks {
     /// Returns true if the answer is to one of these reads.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         switch answer {
-        case .read(let id, .transaction(let outcomes?)):
-            guard let waiter = reading.removeValue(forKey: id) else { return false }
-            if outcomes.contains(.integers([nil])) { onWrongType(waiter) } else { waiter.isNew = false }
-        case .read(let id, _), .readRefused(let id, _):
-            guard let waiter = reading.removeValue(forKey: id) else { return false }
+        case .read(let id, let outcome): takes(outcome, of: id)
+        case .readRefused(let id, _): takes(nil, of: id)
+        default: false
+        }
+    }
+
+    private func takes(_ outcome: Outcome?, of id: QueryID) -> Bool {
+        guard let (waiter, read) = reading.removeValue(forKey: id) else { return false }
+        switch (read, outcome) {
+        case (_, .transaction(let outcomes?)?) where outcomes.contains(.integers([nil])): onWrongType(waiter)
+        case (.exact, .transaction?): waiter.isNew = false
+        case (.exact, .failed(.locked)?): ready.append((waiter, .hint(retries: true)))
+        // A decision that is overdue may take hours. The client's next request is soon enough for another read.
+        case (.exact, .failed(.undecided)?): ready.append((waiter, .hint(retries: false)))
+        case (.hint(retries: false), _): break
+        default:
             failed.append(waiter)
             retryAt = min(retryAt, replica.timing.now + BlockedClients.retryDelay)
-        default: return false
         }
         replica.timing.requestIteration()
         return true
