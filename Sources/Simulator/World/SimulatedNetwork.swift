@@ -225,7 +225,7 @@ final class SimulatedNetwork {
     }
 
     /// Exchanges hello messages at random moments, as probes do, in both directions.
-    private func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int = 100) {
+    func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int = 100) {
         guard one.codec.version(for: other.id) == WireVersion.first, min(one.supportedLevel, other.supportedLevel) > .first,
             simulation.releaseRandom.isTrue(perMille: perMille), let life = one.life, let otherLife = other.life
         else { return }
