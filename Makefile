@@ -20,7 +20,7 @@ SOCKETS = 'TransportTests|GatewayTests|HTTPTests|DecreeTests|LineOutputTests'
 # Thousands of lines follow a failure, and it may name the seed that repeats it. So the failures are printed again at the end.
 FAILURES_LAST = --xunit-output .build/results.xml || { grep -hs -B1 '<failure' .build/results*.xml | cut -c1-800; exit 1; }
 # The commit of the last release: docs/upgrading.md.
-RELEASED ?= ef82275
+RELEASED ?= b5edd57
 # For `make second-opinion`, `make simulate` and `make fuzz`.
 MINUTES ?= 10
 # For `make test-damage`: the number of random ones.

@@ -11,12 +11,21 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let replicatedSettings = FeatureLevel(rawValue: 2)
     /// What release 0.3.0 adds: docs/upgrading.md has the list.
     package static let third = FeatureLevel(rawValue: 3)
+    /// What release 0.4.0 adds.
+    package static let fourth = FeatureLevel(rawValue: 4)
 
     /// The highest level that this program supports.
-    package static let newest = third
+    package static let newest: FeatureLevel = fourth
 
     /// The oldest release that supports this level. For a level above `newest`, this program can't know it.
-    package var release: String { self <= .first ? "0.1.0" : self <= .replicatedSettings ? "0.2.0" : "0.3.0" }
+    package var release: String {
+        switch self {
+        case ...FeatureLevel.first: "0.1.0"
+        case .replicatedSettings: "0.2.0"
+        case .third: "0.3.0"
+        default: "0.4.0"
+        }
+    }
 
     package static func < (left: FeatureLevel, right: FeatureLevel) -> Bool { left.rawValue < right.rawValue }
 
