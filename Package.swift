@@ -55,32 +55,39 @@ let package = Package(
     ],
     targets: [
         // Imports point one way, downwards: this list is the order.
+        library("Invariants"),
         library("Randomness"),
         library("Hashing"),
         library("Processes"),
         library("RESP", [nioCore]),
         library("Measurements"),
-        library("Paxos", ["Hashing", collections]),
+        library("Paxos", ["Invariants", "Hashing", collections]),
         library("Rows", ["Hashing"]),
         library("RDB", ["Rows", "RESP"]),
         library("Commands", ["Randomness", "Hashing", "RESP", "Rows", "RDB"]),
-        library("ShardState", ["Randomness", "Hashing", "RESP", "Rows", "Commands"]),
-        library("Sharding", ["Paxos", "Hashing"]),
-        library("Wire", ["Hashing", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
-        library("Replica", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", collections]),
-        library("Routing", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections]),
+        library("ShardState", ["Invariants", "Randomness", "Hashing", "RESP", "Rows", "Commands"]),
+        library("Sharding", ["Invariants", "Paxos", "Hashing"]),
+        library("Wire", ["Invariants", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
+        library("Replica", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", collections]),
+        library("Routing", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections]),
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         library("SQLite", ["CSQLite"]),
         library("Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
         library(
             "Storage",
-            ["Measurements", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Replica", "SQLite", "Migrations", collections, heap]),
+            [
+                "Invariants", "Measurements", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Replica", "SQLite", "Migrations",
+                collections, heap,
+            ]),
         library("Loops", [nioCore, nioPosix]),
         library("Sockets", ["Sharding", nioCore, nioPosix]),
         library("Encryption", ["Sharding", crypto, nioCore, nioSSL, x509, asn1]),
         library(
             "Transport",
-            ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore, nioPosix]),
+            [
+                "Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore,
+                nioPosix,
+            ]),
         // Lua comes from the system, and is linked into the program.
         .target(name: "CLua", linkerSettings: [.linkedLibrary(":liblua5.1.a"), .linkedLibrary("m")]),
         library(
@@ -89,7 +96,8 @@ let package = Package(
         library(
             "Gateway",
             [
-                "Scripting", "Hashing", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "Rows", "Commands", "ShardState",
+                "Invariants", "Scripting", "Hashing", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "Rows", "Commands",
+                "ShardState",
                 "Sharding", "Sockets", "Encryption", "RDB",
                 collections,
                 crypto,
@@ -101,7 +109,8 @@ let package = Package(
         library(
             "Node",
             [
-                "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage", "Sockets",
+                "Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage",
+                "Sockets",
                 "Transport", "Gateway",
                 "Encryption", "Processes", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops", "ClusterFile", "Scripting", "RESP",
                 nioCore, nioPosix, logging,
@@ -110,7 +119,7 @@ let package = Package(
             "Operator",
             [
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
-                "RDB", "Hashing", "Gateway", "Replica",
+                "RDB", "Hashing", "Gateway", "Replica", "Invariants",
                 nioCore, nioPosix, nioSSL,
             ]),
         // The only target with a public interface.
@@ -134,7 +143,7 @@ let package = Package(
                 heap, nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
-        library("Explorer", ["Paxos", "Rows", "Commands", "ShardState"]),
+        library("Explorer", ["Invariants", "Paxos", "Rows", "Commands", "ShardState"]),
         .executableTarget(name: "decree-explore", dependencies: ["Explorer", arguments], swiftSettings: strict),
 
         tests("Measurements", ["Measurements"]),

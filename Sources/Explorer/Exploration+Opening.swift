@@ -1,3 +1,4 @@
+import Invariants
 import Paxos
 
 /// Carries out a scenario's opening, which leads to the first state.

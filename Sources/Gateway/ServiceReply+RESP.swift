@@ -1,4 +1,5 @@
 import Commands
+import Invariants
 import NIOCore
 import Paxos
 import RESP

@@ -1,4 +1,5 @@
 package import Commands
+import Invariants
 package import Paxos
 package import Replica
 package import Rows

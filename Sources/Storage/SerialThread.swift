@@ -1,6 +1,7 @@
 import Dispatch
 import Glibc
 internal import HeapModule
+import Invariants
 package import Paxos
 import Synchronization
 

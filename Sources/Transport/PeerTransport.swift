@@ -1,4 +1,5 @@
 package import Encryption
+import Invariants
 package import NIOCore
 import NIOPosix
 package import Paxos

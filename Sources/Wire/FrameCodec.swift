@@ -1,4 +1,5 @@
 import Hashing
+import Invariants
 package import NIOCore
 package import Paxos
 package import Sharding

@@ -1,3 +1,4 @@
+import Invariants
 import NIOCore
 import Paxos
 

@@ -1,6 +1,7 @@
 import Encryption
 import Gateway
 import Glibc
+import Invariants
 import Loops
 import Paxos
 import Replica

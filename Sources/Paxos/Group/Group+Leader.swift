@@ -1,3 +1,5 @@
+import Invariants
+
 /// Phase 2 on the leader's side. Each `index` parameter is a follower's position in `Leadership.followers`.
 extension Group {
     mutating func lead(_ ballot: Ballot, reported: [[SlottedEntry]], _ now: Instant, _ output: inout Output) {

@@ -1,3 +1,5 @@
+import Invariants
+
 /// Sends messages, decides which received ones count, and runs the `Handshake`.
 extension Group {
     func send(_ message: ImmediateMessage, to node: NodeID, _ output: inout Output) { transmit(message.message, to: node, &output) }

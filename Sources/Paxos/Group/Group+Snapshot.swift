@@ -1,3 +1,5 @@
+import Invariants
+
 /// Replaces the table when the slots that this replica lacks are compacted (docs/protocol.md, "Catching up by snapshot"). Meanwhile this
 /// replica votes as usual, applies nothing, and does not become a candidate.
 extension Group {

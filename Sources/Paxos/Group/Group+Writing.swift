@@ -1,3 +1,5 @@
+import Invariants
+
 /// Moves entries from the log to the ledger and the table.
 extension Group {
     /// Adds a change to the ledger write of this step. The write also carries the chosen index, with the configurations and settings up to it.

@@ -1,3 +1,5 @@
+import Invariants
+
 /// One replica of one group: Multi-Paxos as a pure state machine.
 ///
 /// `step` takes an input and returns what the driver has to do. There is no I/O, clock or randomness in here. So a test can copy, compare

@@ -1,3 +1,5 @@
+import Invariants
+
 /// A change that a replica must not forget. The ledger commits it in one transaction with one sync.
 package struct LedgerWrite: Hashable, Sendable {
     /// The number of the last change in this write. The core numbers its changes one by one.

@@ -1,3 +1,5 @@
+import Invariants
+
 /// The acceptor's state: its promise, and what it has accepted under the newest ballot. It accepts entries in slot order, so the log of a
 /// ballot has no gap, and one number acknowledges all of it.
 struct Acceptor: Hashable, Sendable {

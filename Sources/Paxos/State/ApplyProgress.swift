@@ -1,3 +1,5 @@
+import Invariants
+
 /// How far the table has applied the log.
 struct ApplyProgress: Hashable, Sendable {
     /// The last slot that was handed to the table. Never below `appliedUpTo`.

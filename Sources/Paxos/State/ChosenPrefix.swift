@@ -1,3 +1,5 @@
+import Invariants
+
 /// The prefix of the log that is known to be chosen, and the configurations and settings that it contains. Slots above it are *open*.
 struct ChosenPrefix: Hashable, Sendable {
     /// The chosen index. The value of every slot up to here is in the log or was applied. It never decreases.

@@ -1,3 +1,5 @@
+import Invariants
+
 /// A claim whose write has been synced. Only `Durability` makes one, and only for a receipt. `prepare`, `promise` and `accepted` can't be
 /// sent without it.
 struct DurableClaim: Hashable, Sendable {

@@ -1,4 +1,5 @@
 internal import DequeModule
+import Invariants
 
 /// The part of the log that is held in memory: every entry not yet applied, and a bounded tail of applied ones.
 struct Log: Hashable, Sendable {

@@ -1,3 +1,5 @@
+import Invariants
+
 /// Identifiers and units that every layer shares. All are plain numbers, so that the core's state stays a value.
 
 /// A node, by its position (from 1) in the cluster file. Nodes are only ever appended there.

@@ -1,4 +1,5 @@
 import Hashing
+import Invariants
 import Paxos
 import SQLite
 

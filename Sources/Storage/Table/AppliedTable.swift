@@ -1,4 +1,5 @@
 import Commands
+import Invariants
 import Paxos
 import Replica
 import Rows

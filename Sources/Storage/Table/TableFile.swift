@@ -1,3 +1,4 @@
+import Invariants
 import Paxos
 import Rows
 import SQLite

@@ -8,6 +8,6 @@ package func invariant(
 }
 
 @inline(never)
-func violated(_ property: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
+package func violated(_ property: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
     fatalError("invariant violated: \(property)", file: file, line: line)
 }
