@@ -21,6 +21,8 @@ struct Decree: AsyncParsableCommand {
         ProcessSetup.openStandardStreams()
         do {
             var command = try parseAsRoot()
+            // Help needs no library.
+            if !(command is Decree), type(of: command).configuration.commandName != "help" { try ProcessSetup.checkLibraries() }
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

@@ -16,7 +16,8 @@ package struct Connection: ~Copyable {
     /// `busyTimeout` is how long one call waits for another connection's lock, in milliseconds. `vfs` names the SQLite virtual file system that holds
     /// the file. Nil is the operating system's.
     package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil) throws(SQLiteError) {
-        _ = Library.prepare
+        if let problem = SQLiteLibrary.problem { throw .unusableLibrary(problem) }
+        _ = SQLiteLibrary.prepare
         var pointer: OpaquePointer?
         let code = sqlite3_open_v2(Self.locator(path, access), &pointer, Self.flags(access), vfs)
         guard code == SQLITE_OK, let pointer else {

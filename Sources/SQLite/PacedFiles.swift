@@ -32,7 +32,7 @@ package enum PacedFiles {
 
     /// The name by which connections open these files. Nil if this SQLite lacks the file system that they need.
     package static let registeredName: String? = {
-        _ = Library.prepare
+        _ = SQLiteLibrary.prepare
         guard let usual else { return nil }
         let table = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
         table.initialize(to: usual.pointee)

@@ -14,7 +14,7 @@ package struct SQLiteError: Error, Hashable, Sendable, CustomStringConvertible {
         case corrupt
         /// The operating system reported an I/O error. End the process, and recover from what is on the disk. Never retry a sync.
         case inputOutput
-        /// A bug in the program, or a limit.
+        /// A bug in the program, a limit, or a library that lacks a feature.
         case other
     }
 
@@ -54,6 +54,9 @@ package struct SQLiteError: Error, Hashable, Sendable, CustomStringConvertible {
         SQLiteError(code: SQLITE_CORRUPT, message: "the row with id \(id) of \(table) does not match its checksum")
     }
 
+    /// The system's library is at fault, and no file.
+    package static func unusableLibrary(_ problem: String) -> SQLiteError { SQLiteError(code: SQLITE_MISUSE, message: problem) }
+
     /// A row that was written, and is missing.
     package static func missingRow(id: UInt64, of table: String) -> SQLiteError {
         SQLiteError(code: SQLITE_CORRUPT, message: "the row with id \(id) of \(table) is not there")
@@ -65,10 +68,21 @@ package struct SQLiteError: Error, Hashable, Sendable, CustomStringConvertible {
         case SQLITE_FULL: .full
         case SQLITE_CORRUPT, SQLITE_NOTADB: .corrupt
         // All statements are our own, and fit the tables that the migrations made. If one fails like this, the file is damaged.
-        case SQLITE_ERROR, SQLITE_CONSTRAINT, SQLITE_MISMATCH: .corrupt
+        case SQLITE_CONSTRAINT, SQLITE_MISMATCH: .corrupt
+        case SQLITE_ERROR: isOfChangedSchema ? .corrupt : .other
         case SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_READONLY, SQLITE_PERM, SQLITE_AUTH: .inputOutput
         default: .other
         }
+    }
+
+    /// `SQLITE_ERROR` also stands for a library that lacks a feature, for a limit, and for a user's own view in the way of a migration.
+    /// Only the message tells these from damage. An unknown message is no damage, since a damaged table is deleted.
+    private var isOfChangedSchema: Bool {
+        let starts: [String] = [
+            "no such table", "no such column", "no such index", "no such view", "no such collation", "ambiguous column", "unknown function",
+            "no query solution", "ON CONFLICT clause does not match", "cannot join using column", "unsupported file format",
+        ]
+        return starts.contains { message.hasPrefix($0) } || message.hasPrefix("table ") && message.split(separator: " ").contains("has")
     }
 
     package var description: String { "\(message) (SQLite code \(code))" }

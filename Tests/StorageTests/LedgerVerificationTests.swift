@@ -30,6 +30,7 @@ import Testing
             ("UPDATE identity SET boot = 7", .damaged, "the identity row"), ("DELETE FROM identity", .damaged, "has no identity"),
             ("INSERT INTO genesis VALUES (1, '01', 1)", .damaged, "the members' rows"),
             ("ALTER TABLE acceptor RENAME COLUMN chosen_up_to TO chosen_up_tn", .damaged, "can't be read"),
+            ("PRAGMA user_version = 999", .unchecked, "schema version 999"),
         ] as [(String, Finding.Severity, String)])
     func eachDamageIsSaid(damage: String, severity: Finding.Severity, line: String) throws {
         let found = try findings(after: damage)

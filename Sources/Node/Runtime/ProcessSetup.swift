@@ -1,4 +1,6 @@
+package import ClusterFile
 import Glibc
+import SQLite
 
 /// Guards a server against the state that its process inherits.
 package enum ProcessSetup {
@@ -12,6 +14,10 @@ package enum ProcessSetup {
                 return
             }
         }
+    }
+
+    package static func checkLibraries() throws(ExitFailure) {
+        if let problem = SQLiteLibrary.problem { throw .configuration(problem) }
     }
 
     /// Ignores signals that end a process by default, although they are no reason for a server to end.

@@ -11,6 +11,7 @@ package struct DirectoryVerification {
     package let replicaCount: Int
     package let damagedCount: Int
     package let repairableCount: Int
+    package let uncheckedCount: Int
 
     /// `directory` belongs to a node, or to one replica in it. Takes the node's lock, so that nothing changes during the check.
     package init(of directory: String) throws(ExitFailure) {
@@ -29,18 +30,22 @@ package struct DirectoryVerification {
         replicaCount = replicas.count
         damagedCount = findings.count { $0.severity == .damaged }
         repairableCount = findings.count { $0.severity == .repairable }
+        uncheckedCount = findings.count { $0.severity == .unchecked }
     }
 
     package var summary: String {
         let replicas = replicaCount == 1 ? "1 replica" : "\(replicaCount) replicas"
-        guard damagedCount + repairableCount > 0 else { return "\(replicas): sound" }
+        let unchecked: String? = uncheckedCount > 0 ? "\(uncheckedCount) that could not be checked" : nil
+        guard damagedCount + repairableCount > 0 else { return "\(replicas): \(unchecked ?? "sound")" }
         return "\(replicas): \(damagedCount) damaged, \(repairableCount) that the node puts right by itself"
+            + (unchecked.map { ", \($0)" } ?? "")
     }
 
     private static func text(_ finding: Finding) -> String {
         switch finding.severity {
         case .sound: "ok          \(finding)"
         case .repairable: "repairable  \(finding)"
+        case .unchecked: "UNCHECKED   \(finding)"
         case .damaged: "DAMAGED     \(finding)"
         }
     }
@@ -48,7 +53,7 @@ package struct DirectoryVerification {
     private static func findings(_ replica: String) -> [Finding] {
         let ledger = LedgerVerification.findings(inReplica: replica)
         let others = TableVerification.findings(inReplica: replica) + SnapshotVerification.findings(inReplica: replica)
-        return ledger + others + between(replica, isLedgerSound: !ledger.contains { $0.severity == .damaged })
+        return ledger + others + between(replica, isLedgerSound: !ledger.contains { $0.severity >= .unchecked })
     }
 
     // MARK: Ledger and table, side by side
@@ -63,7 +68,7 @@ package struct DirectoryVerification {
             guard let table = replica.table, table.appliedUpTo >= replica.compactedUpTo else { return [] }
             return [Finding(.sound, path, "ledger and table fit: applied up to \(table.appliedUpTo), chosen up to \(replica.chosenUpTo)")]
         } catch {
-            return isLedgerSound ? [Finding(.damaged, path, error.description)] : []
+            return isLedgerSound ? [Finding(.damaged, path, error.description, cause: error)] : []
         }
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import SQLite
 
 /// Keeps other processes out of a node's directory. It holds a lock on the file `LOCK` there for as long as this value lives, or until
 /// it is released.
@@ -8,6 +9,8 @@ package final class NodeLock: Sendable {
 
     /// Makes the directory if there is none.
     package init(directory: String) throws(StorageError) {
+        // Every change of a directory begins here, also in a program that embeds a node.
+        if let problem = SQLiteLibrary.problem { throw StorageError(.other, problem) }
         try FileSystem().makeDirectory(directory)
         let path = directory + "/LOCK"
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)

@@ -3,7 +3,13 @@ import SQLite
 /// The result of all migrations on an empty file, as one script. The migrations take ten times as long, since SQLite reads the whole schema again
 /// for each table that they alter. A new node with a thousand shards would spend most of its start on that.
 extension Schema {
-    static func script(forNew kind: DatabaseKind) throws(SQLiteError) -> String { try (kind == .ledger ? ledgerScript : tableScript).get() }
+    static func script(forNew kind: DatabaseKind) throws(SQLiteError) -> String {
+        do throws(SQLiteError) {
+            return try (kind == .ledger ? ledgerScript : tableScript).get()
+        } catch {
+            throw .unusableLibrary("this system's SQLite can't make a \(kind.name), even in memory: \(error.message)")
+        }
+    }
 
     private static let ledgerScript = Result { () throws(SQLiteError) in try makeScript(.ledger) }
     private static let tableScript = Result { () throws(SQLiteError) in try makeScript(.table) }

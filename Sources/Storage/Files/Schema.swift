@@ -9,27 +9,25 @@ enum Schema {
     /// Refuses a file that is not ours, or that this version must not touch. Returns the file's schema version, or 0 if it has none yet.
     @discardableResult
     static func check(_ connection: borrowing Connection, _ path: String, _ kind: DatabaseKind) throws(StorageError) -> Int {
-        let (application, version, objects) = try stored(path) { () throws(SQLiteError) in
-            (
-                try connection.integer("PRAGMA application_id") ?? 0, try connection.integer("PRAGMA user_version") ?? 0,
-                try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
-            )
+        let (application, version) = try stored(path) { () throws(SQLiteError) in
+            (try connection.integer("PRAGMA application_id") ?? 0, try connection.integer("PRAGMA user_version") ?? 0)
+        }
+        // The version comes before the schema is read. A newer schema may have syntax that this system's SQLite calls malformed.
+        let newest: Int = kind.migrations.count
+        if application == kind.applicationID, version > newest {
+            // Every newer script records in this column which release it needs.
+            let needed: String? = try? connection.text("SELECT release FROM migrations ORDER BY number DESC LIMIT 1")
+            throw StorageError(
+                .newerVersion,
+                "\(path) has schema version \(version), this decree knows versions up to \(newest): "
+                    + (needed.map { "start decree \($0) or newer on it" } ?? "start the decree that made it"))
+        }
+        let objects: Int64 = try stored(path) { () throws(SQLiteError) in try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
         }
         // An empty file is new, or its process ended before the first migration.
         if application == 0, version == 0, objects == 0 { return 0 }
         guard application == kind.applicationID else {
             throw StorageError(.foreign, "\(path) is an SQLite file, but not a \(kind.name) of Decree: move it away")
-        }
-        let newest = kind.migrations.count
-        guard version <= newest else {
-            // Every newer script records in this column which release it needs.
-            let needed = try stored(path) { () throws(SQLiteError) in
-                try connection.text("SELECT release FROM migrations ORDER BY number DESC LIMIT 1")
-            }
-            throw StorageError(
-                .newerVersion,
-                "\(path) has schema version \(version), this decree knows versions up to \(newest): "
-                    + "start decree \(needed ?? "?") or newer on it")
         }
         try checkApplied(connection, path, kind, version: Int(version))
         return Int(version)

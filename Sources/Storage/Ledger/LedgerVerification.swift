@@ -15,7 +15,7 @@ package enum LedgerVerification {
             let found = try Reading.file(path, .ledger) { (connection) throws(StorageError) in try verify(connection, path) }
             findings += found ?? [Finding(.damaged, path, "empty")]
         } catch {
-            findings.append(Finding(.damaged, path, "can't be read: \(error)"))
+            findings.append(Finding(.damaged, path, "can't be read: \(error)", cause: error))
         }
         return findings.isEmpty ? [Finding(.sound, path, "sound")] : findings
     }
@@ -28,7 +28,7 @@ package enum LedgerVerification {
         do throws(StorageError) {
             try FileSystem.readPieces(of: logPath) { log.read($0) }
         } catch {
-            return [Finding(.damaged, logPath, "can't be read: \(error)")]
+            return [Finding(.damaged, logPath, "can't be read: \(error)", cause: error)]
         }
         guard let frame = log.firstBad else { return [] }
         if log.losesSyncedCommits {
@@ -43,7 +43,7 @@ package enum LedgerVerification {
         do throws(StorageError) {
             if try Identity.read(connection, path) == nil { findings.append(Finding(.damaged, path, "has no identity")) }
         } catch {
-            findings.append(Finding(.damaged, path, error.description))
+            findings.append(Finding(.damaged, path, error.description, cause: error))
         }
         let (found, members) = try stored(path) { () throws(SQLiteError) in
             (try Acceptor.checked(connection), try Members.checksum(connection))
@@ -72,7 +72,7 @@ package enum LedgerVerification {
             _ = try StoredPeers.read(connection, path)
             return []
         } catch {
-            return [Finding(.damaged, path, error.description)]
+            return [Finding(.damaged, path, error.description, cause: error)]
         }
     }
 

@@ -33,7 +33,7 @@ package enum SnapshotVerification {
             _ = try SnapshotContents(path: path, vfs: nil)
             return Finding(.sound, path, "sound")
         } catch {
-            return Finding(.repairable, path, "\(error.description); a peer would refuse it")
+            return Finding(.repairable, path, "\(error.description); a peer would refuse it", cause: error)
         }
     }
 }

@@ -34,7 +34,7 @@ package enum TableVerification {
             }
             lines += found ?? []
         } catch {
-            if error.kind == .foreign { return [Finding(.damaged, path, error.description)] }
+            guard error.kind == .damaged else { return [Finding(.damaged, path, error.description, cause: error)] }
             lines.append("can't be read: \(error)")
         }
         if lines.isEmpty { return [Finding(.sound, path, "sound")] }

@@ -1,0 +1,31 @@
+import Foundation
+import SQLite
+import Storage
+import Testing
+
+@Suite struct SQLiteErrorTests {
+    @Test(
+        arguments: [
+            ("SELECT a ->>> 1 FROM t", .other), ("SELECT newer_function(a) FROM t", .other), ("BEGIN; BEGIN", .other),
+            ("CREATE TABLE t (b)", .other), ("CREATE VIEW own AS SELECT a FROM gone; ALTER TABLE t RENAME TO u", .other),
+            ("SELECT b FROM t", .corrupt), ("SELECT a FROM u", .corrupt), ("INSERT INTO t (b) VALUES (1)", .corrupt),
+        ] as [(String, SQLiteError.Kind)])
+    func onlyAChangedSchemaIsDamage(sql: String, kind: SQLiteError.Kind) {
+        let error = #expect(throws: SQLiteError.self) {
+            try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0).execute("CREATE TABLE t (a); " + sql)
+        }
+        #expect(error?.kind == kind)
+    }
+
+    @Test func aNewerFileWithUnknownSyntaxIsNoDamage() throws {
+        let replicas = Replicas()
+        try replicas.open().close()
+        _ = try shell(replicas.ledgerPath, "CREATE VIEW newer AS SELECT 'new syntax'; PRAGMA user_version = 999")
+        let url = URL(fileURLWithPath: replicas.ledgerPath)
+        var bytes = try Data(contentsOf: url)
+        bytes.replaceSubrange(try #require(bytes.range(of: Data("'new syntax'".utf8))), with: Data("1 ->>>>>>> 2".utf8))
+        try bytes.write(to: url)
+        let error = #expect(throws: StorageError.self) { try replicas.open().close() }
+        #expect(error?.kind == .newerVersion)
+    }
+}
