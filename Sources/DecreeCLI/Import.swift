@@ -29,6 +29,9 @@ struct Import: ParsableCommand {
     @Flag(help: "With --cut-over: the source is gone, so end with the changes that have come.")
     var withoutSource: Bool = false
 
+    @Flag(help: "Give up an import, also one whose --data is lost. The keys that it has written stay, and get their TTLs.")
+    var abandon: Bool = false
+
     @Flag(help: "First delete all keys and functions of the cluster, and begin anew.")
     var flush: Bool = false
 
@@ -55,6 +58,9 @@ struct Import: ParsableCommand {
         guard !flush || !(merge || plan || check || withoutSource) else {
             throw ValidationError("--flush does not go with --merge, --plan, --check or --without-source")
         }
+        guard !abandon || !(plan || check || cutOver || flush) else {
+            throw ValidationError("--abandon does not go with --plan, --check, --cut-over or --flush")
+        }
         guard cutOver || !withoutSource else { throw ValidationError("--without-source needs --cut-over") }
         guard 0...86_400 ~= wait else { throw ValidationError("--wait goes from 0 to 86400") }
     }
@@ -68,6 +74,7 @@ struct Import: ParsableCommand {
             certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil) })
         let work: ClusterImport = try ClusterImport(
             from: server.map { .server($0) } ?? .files(from), into: connection.access, folder: data, waitSeconds: wait, options)
+        if abandon { return try work.abandon() }
         guard plan || check else { return try work.run() }
         guard try plan ? work.plan() : work.check() else { throw ExitCode(1) }
     }

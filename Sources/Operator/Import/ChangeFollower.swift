@@ -1,5 +1,6 @@
 import ClusterFile
 import Rows
+import Sharding
 import Synchronization
 
 /// Writes a running server's changes into the cluster, until the cut-over.
@@ -15,6 +16,7 @@ struct ChangeFollower {
     private var changeCount: Int = 0
     /// Without deletions, which go on in a source without clients, as its keys expire.
     private var writeCount: Int = 0
+    private var slotCheckAt: ContinuousClock.Instant = .now
 
     init(_ reader: ImportReader, _ writer: ImportWriter, _ spool: ChangeSpool) {
         (self.reader, self.writer, self.spool) = (reader, writer, spool)
@@ -32,10 +34,21 @@ struct ChangeFollower {
             guard isWanted else { continue }
             let end: Int = try Self.end(of: link)
             try follow(link) { $0 >= end }
-            if writeCount == count, isCutOverWanted() { return try writer.flush() }
+            if writeCount == count, isCutOverWanted() {
+                if writer.state.share != nil { try checkSlots(try link.server.share(), of: link.server) }
+                return try writer.flush()
+            }
             quietRounds += 1
             if quietRounds == 3 { printNow("the cut-over waits: \(link.server.address) still takes writes. Stop its clients") }
         }
+    }
+
+    /// In the stream, a key that leaves for another primary looks like any deleted key.
+    private func checkSlots(_ current: SlotShare?, of server: SourceServer) throws {
+        if let current, !current.isMigrating, current.slots == writer.state.share?.slots { return writer.state.share = current }
+        writer.state.hasMovedSlots = true
+        try writer.save()
+        throw SlotShare.moved(at: server.address.description)
     }
 
     /// The offset in the spool that the source has reached.
@@ -54,10 +67,15 @@ struct ChangeFollower {
     private mutating func follow(_ link: ReplicaLink, until isOver: (_ offset: Int) -> Bool) throws {
         repeat {
             if let failure = link.status.withLock({ $0.failure }) { throw failure }
+            if writer.state.share != nil, slotCheckAt <= .now {
+                // This check only tells the operator early. The one at the cut-over needs an answer.
+                if let share = try? link.server.share() { try checkSlots(share, of: link.server) }
+                slotCheckAt = .now + .seconds(2)
+            }
             let hasMore: Bool = try takeSome()
             let offset: Int = commands.offset
             let trouble: String? = link.status.withLock { status in
-                (status.applied, writer.state.replication) = (offset, status.replication)
+                writer.state.replication = status.replication
                 return status.trouble
             }
             let (lag, count, behind): (Duration, Int, Int) = (spool.age(of: offset), changeCount, spool.end - offset)

@@ -39,7 +39,10 @@ struct ChangeRequests {
             return [[Bytes(word: "PEXPIREAT"), words[1], try time(words[2], of: name)]]
         // The condition stays, since it may have held for some of the fields only.
         case ("HEXPIRE", 6...), ("HPEXPIRE", 6...), ("HEXPIREAT", 6...), ("HPEXPIREAT", 6...):
-            return [[Bytes(word: "HPEXPIREAT"), words[1], try time(words[2], of: String(name.dropFirst()), isOfField: true)] + words[3...]]
+            let arguments: [Bytes] = [words[1], try time(words[2], of: String(name.dropFirst()), isOfField: true)] + words[3...]
+            let needsScript: Bool = times.hasLateFields && ["GT", "LT"].contains(words[3].uppercasedText)
+            let head: [String] = needsScript ? ["EVAL", HeldTimes.comparingScript, "1"] : ["HPEXPIREAT"]
+            return [head.map(Bytes.init(word:)) + arguments]
         case ("HSETEX", 6...), ("HGETEX", 5...):
             let fields: Int = words[2...].firstIndex { $0.uppercasedText == "FIELDS" } ?? 2
             return [Array(words[..<2]) + (try setOptions(words[2..<fields], isOfField: true)) + words[fields...]]

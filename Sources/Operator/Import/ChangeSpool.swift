@@ -83,7 +83,7 @@ final class ChangeSpool: Sendable {
         guard let start, offset < end else { return [] }
         let file: SourceFile = try SourceFile(Self.path(start, in: folder))
         let count: Int = min(start + file.byteCount, end, offset + 1 << 20) - offset
-        guard count > 0 else { throw ExitFailure.inputOutput("\(file.name) has lost its end: begin anew with --flush") }
+        guard count > 0 else { throw ExitFailure.inputOutput("\(file.name) has lost its end: \(ImportState.beginAnew)") }
         return try file.bytes(at: offset - start, count: count)
     }
 

@@ -59,6 +59,7 @@ package final class ClusterImport {
         switch source {
         case .files(let path): return try SourceFile.all(at: path)
         case .server(let server):
+            _ = try share(of: server)
             let path: String = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
             defer {
                 unlink(path)
@@ -67,6 +68,19 @@ package final class ClusterImport {
             _ = try snapshot(of: server, to: path)
             return [try SourceFile(path, name: "the snapshot of \(server.address)")]
         }
+    }
+
+    /// Refuses to take a part of a Redis Cluster for the whole.
+    private func share(of server: SourceServer) throws -> SlotShare? {
+        guard let share = try server.share() else { return nil }
+        guard !share.isMigrating else {
+            throw ExitFailure.unavailable("slots of a Redis Cluster are moving to or from \(server.address): let the resharding end first")
+        }
+        guard !share.others.isEmpty else { return share }
+        let fact: String = "\(server.address) has only a part of a Redis Cluster, whose other primaries are \(SlotShare.list(share.others))"
+        guard options.merges else { throw ExitFailure.configuration("\(fact): run this for each, with --merge and a --data of its own") }
+        printNow("\(fact): run this for each")
+        return share
     }
 
     private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication) {
@@ -134,8 +148,9 @@ package final class ClusterImport {
             guard state.source == source, state.cluster == target.cluster.name else {
                 throw ExitFailure.configuration(
                     "\(folderPath) has an unfinished import of \(state.source) into \(state.cluster), and this one is of \(source): "
-                        + "finish that one, begin anew with --flush, or name another --data")
+                        + "name another --data, or end that one with --cut-over or --abandon")
             }
+            if state.hasMovedSlots == true { throw SlotShare.moved(at: source) }
             if let failure = state.failure, !options.skipsUnsupported { throw Self.stop(at: failure) }
             if state.phase != .finished { printNow("goes on with the import in \(folderPath)") }
             return state
@@ -171,11 +186,22 @@ package final class ClusterImport {
             writer.state.phase = .writing
             try writer.save()
         }
+        do {
+            if writer.state.phase == .writing { try writer.claimBand() }
+        } catch let refusal as ExitFailure where !refusal.isUnavailable && state.layouts.isEmpty {
+            // Nothing has been written, so the next run may have other options.
+            folder.remove()
+            throw refusal
+        }
         return writer
     }
 
+    private static func name(of files: [SourceFile]) -> String {
+        files.map { "\(URL(fileURLWithPath: $0.name).lastPathComponent) (\($0.identity))" }.joined(separator: ", ")
+    }
+
     private func load(_ files: [SourceFile], _ earlier: ImportState?, _ folder: ImportFolder) throws {
-        let name: String = files.map { "\(URL(fileURLWithPath: $0.name).lastPathComponent) (\($0.identity))" }.joined(separator: ", ")
+        let name: String = Self.name(of: files)
         let state: ImportState = try checked(earlier, source: name)
         let surveys: [ImportReader.Survey] = try survey(files, by: reader(isHolding: false, isMerging: state.isMerging))
         let reader: ImportReader = reader(isHolding: surveys.contains { $0.commandCount > 0 }, isMerging: state.isMerging)
@@ -198,6 +224,10 @@ package final class ClusterImport {
         var state: ImportState = try checked(earlier, source: server.address.description)
         var stream: ReplicationStream?
         if earlier == nil {
+            state.share = try share(of: server)
+            if server.demandsReplicas {
+                printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile")
+            }
             folder.removeState()
             (stream, state.replication) = try snapshot(of: server, to: folder.snapshotPath)
         }
@@ -225,26 +255,81 @@ package final class ClusterImport {
         try follower.follow(link) { options.cutsOver || folder.isCutOverAskedFor }
     }
 
+    // MARK: - Ending
+
     private func finish(_ folder: ImportFolder) throws {
         guard let writer else { return }
+        let claims: ImportClaims = try ImportClaims(target, key: writer.state.claimsKey)
         if writer.state.phase != .finished {
             if writer.state.phase == .writing { try writer.verifyMarkers() }
             writer.state.phase = .finishing
             try writer.save()
             try writer.removeMarkers()
-            if writer.state.holdsKeys || writer.state.holdsFields {
-                printNow("the cluster has all data. Its TTLs are being set")
-                try TimeRelease(target: target, includesFields: writer.state.holdsFields).run {
-                    progress.print("has looked at the TTLs of \($0) keys")
-                }
+            if let band = writer.state.heldRange {
+                printNow("the cluster has all data\(writer.state.isMerging ? " of this source" : ""). Its TTLs are being set")
+                try release(band, of: writer.state.id, claims, includesFields: writer.state.holdsFields)
             }
             writer.state.phase = .finished
             try writer.save()
         }
+        let missing: [SlotShare.Primary] = try claims.finish(writer.state)
         // The process that has asked finds the result in the state.
         if options.cutsOver || !folder.isCutOverAskedFor { folder.remove() } else { folder.removeData() }
         let skipped: String = writer.state.skippedCount > 0 ? ", without \(writer.state.skippedCount) keys or commands" : ""
         let count: Int64 = try target.sizes().reduce(0) { $0 + $1.count }
-        printNow("the import is complete after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped): the cluster has \(count) keys")
+        let outcome: String = "after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped)"
+        guard !missing.isEmpty else { return printNow("the import is complete \(outcome): the cluster has \(count) keys") }
+        printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotShare.list(missing))")
+    }
+
+    private func release(_ band: Range<Int64>, of id: String, _ claims: ImportClaims, includesFields: Bool) throws {
+        let others: [ImportClaims.Claim] = try claims.beginRelease(of: id, in: band)
+        if let other = others.first(where: { $0.slots == nil || $0.band != band }) {
+            throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
+        }
+        try TimeRelease(target: target, band: band, others: others, includesFields: includesFields).run {
+            progress.print("has looked at the TTLs of \($0) keys")
+        }
+    }
+
+    /// Ends an import that can't be cut over. Without its folder, the cluster's claims say which import the source has.
+    package func abandon() throws {
+        let folder: ImportFolder = try ImportFolder(folderPath)
+        guard try folder.tryToLock() else { throw ExitFailure.unavailable("an import is using \(folderPath): stop it first") }
+        let state: ImportState? = try? folder.readState()
+        let name: String
+        switch source {
+        case .server(let server): name = server.address.description
+        // The files may have changed since, or be gone.
+        case .files(let path): name = try (state?.replication == nil ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
+        }
+        let claims: ImportClaims = try ImportClaims(target, key: state?.claimsKey)
+        if var state {
+            guard state.source == name, state.cluster == target.cluster.name else {
+                throw ExitFailure.configuration("\(folderPath) has an import of \(state.source) into \(state.cluster): name another --data")
+            }
+            // If this command is interrupted, the import must not go on without its markers.
+            state.hasLostKeys = true
+            try folder.save(state)
+            try abandon(state.id, holding: state.phase == .finished ? nil : state.heldRange, claims)
+        } else {
+            let found: [ImportClaims.Claim] = try claims.all().filter { $0.source == name }
+            guard !found.isEmpty else { throw ExitFailure.configuration("neither \(folderPath) nor the cluster has an import of \(name)") }
+            for claim in found { try abandon(claim.id, holding: claim.phase == .finished ? nil : claim.band, claims) }
+        }
+        folder.remove()
+        printNow("the import of \(name) is abandoned. The keys that it has written stay, with their TTLs, and may be incomplete")
+    }
+
+    private func abandon(_ id: String, holding band: Range<Int64>?, _ claims: ImportClaims) throws {
+        let name: Bytes = Bytes(word: "\(ImportWriter.markerName)\(id):")
+        for (database, _) in try target.sizes() {
+            try target.forEachPageOfKeys(in: database) { keys in
+                let markers: [Bytes] = keys.filter { $0.firstRange(of: name) != nil }
+                _ = try target.ask(markers.map { [Bytes(word: "DEL"), $0] }, in: database)
+            }
+        }
+        if let band { try release(band, of: id, claims, includesFields: true) }
+        try claims.remove(id)
     }
 }

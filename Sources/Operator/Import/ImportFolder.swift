@@ -56,7 +56,7 @@ final class ImportFolder {
     func readState() throws(ExitFailure) -> ImportState? {
         guard let data = FileManager.default.contents(atPath: statePath) else { return nil }
         guard let state = try? JSONDecoder().decode(ImportState.self, from: data) else {
-            throw .inputOutput("\(statePath) is damaged: begin anew with --flush")
+            throw .inputOutput("\(statePath) is damaged: \(ImportState.beginAnew)")
         }
         return state
     }

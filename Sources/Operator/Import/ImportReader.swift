@@ -99,6 +99,10 @@ struct ImportReader {
 
     /// Nil if the command is refused.
     func requests(for command: CommandReader.Command, part: Int) throws -> [ImportRequest]? {
+        // These commands come only with a migration of slots. Skipping them would not bring the keys back.
+        if limits.isMerging, ["RESTORE-ASKING", "CLUSTER", "TRIMSLOTS"].contains(command.words[0].uppercasedText) {
+            throw SlotShare.moved(at: "the source")
+        }
         do {
             return try ChangeRequests(times: times).requests(for: command.words).enumerated().map { index, words in
                 let position: ImportPosition = ImportPosition(part: part, offset: command.offset, index: index + 1)

@@ -36,7 +36,7 @@ struct ImportLimits {
 
     private let target: ImportTarget
     private let parser: CommandParser
-    private let isMerging: Bool
+    let isMerging: Bool
 
     init(_ target: ImportTarget, isMerging: Bool) { (self.target, parser, self.isMerging) = (target, target.parser, isMerging) }
 

@@ -54,6 +54,9 @@ struct ImportState: Codable, Hashable {
         }
     }
 
+    /// Advice for an import that can't go on. `--flush` would also delete keys that no source has.
+    static let beginAnew: String = "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
+
     /// Part of the markers' names.
     let id: String
     let source: String
@@ -62,6 +65,13 @@ struct ImportState: Codable, Hashable {
     let isMerging: Bool
     var phase: Phase
     var replication: Replication?
+    /// What the source had of a Redis Cluster before its snapshot.
+    var share: SlotShare?
+    var hasMovedSlots: Bool?
+    /// The key of `ImportClaims`, and the band that the import has got there.
+    var claimsKey: Bytes?
+    var band: Range<Int64>?
+    var hasLateFields: Bool?
     /// All requests up to here are done, and `database` is selected there. The markers say which later ones are.
     var done: ImportPosition = ImportPosition()
     var database: Int64 = 0
@@ -78,4 +88,7 @@ struct ImportState: Codable, Hashable {
     var skippedCount: Int = 0
     /// A request that has failed within its transaction, and has stopped the import. No later run meets it again.
     var failure: String?
+
+    /// Nil if no time is held. An import that release 0.3.0 has begun has no claim, and uses all bands as one.
+    var heldRange: Range<Int64>? { holdsKeys || holdsFields ? band ?? HeldTimes.range : nil }
 }

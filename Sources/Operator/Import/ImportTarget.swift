@@ -40,6 +40,10 @@ final class ImportTarget {
         return CommandParser(cluster.settings, limits, wallClockMicroseconds: { 0 }, random: { 0 })
     }
 
+    func keyInEachShard(named name: Bytes) -> [Bytes] {
+        cluster.owners.map(\.keys).map { $0.lower + ($0.contains($0.lower + name + [0xFF]) ? [] : [0]) + name }
+    }
+
     /// One of several connections to the same node.
     func client(_ index: Int) throws(QueryError) -> NodeClient {
         while clients.count <= index {

@@ -73,6 +73,17 @@ final class ImportWriter {
         saved = (state, .now)
     }
 
+    /// Gets a band for the held times. It has to come before the first request is made.
+    func claimBand() throws {
+        guard times.isHolding else { return }
+        times.hasLateFields = times.hasLateFields || state.hasLateFields == true
+        if state.band == nil, let range = state.heldRange { return times.band = range }
+        let claims: ImportClaims = try ImportClaims(target, key: state.claimsKey)
+        times.band = try claims.claim(for: state)
+        (state.claimsKey, state.band) = (claims.key, times.band)
+        try save()
+    }
+
     /// All requests before this position have been added, and none is waiting.
     func reached(_ position: ImportPosition, database: Int64) throws {
         if state.done < position { (state.done, state.database) = (position, database) }
@@ -94,6 +105,11 @@ final class ImportWriter {
     /// No marker records such a request, so the state does: it is repeated only while nothing has come after it.
     private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
         if deletesKeys {
+            if let other = try ImportClaims(target, key: state.claimsKey).all().first(where: { $0.id != state.id }) {
+                try refuse(request.subject, "it would delete the keys of the import of \(other.source)")
+                try reached(request.position, database: Int64(request.database.number))
+                return try save()
+            }
             try verifyMarkers()
             state.hasMarkers = false
             markers = markers.filter { request.words[0].uppercasedText == "FLUSHDB" && $0.key.database != request.database }
@@ -101,6 +117,7 @@ final class ImportWriter {
         try save()
         let error: String? = try target.askWithoutLeaving(request.words, in: request.database).errorText
         if let error, !error.contains("Library not found") { try refuse(request.subject, error) }
+        if deletesKeys { try claimBand() }
         try reached(request.position, database: Int64(request.database.number))
         try save()
     }
@@ -199,11 +216,12 @@ final class ImportWriter {
         let shards: [ShardDescription] = target.cluster.owners
         if state.layouts.last?.lowerBounds != shards.map(\.keys.lower) {
             let name: Bytes = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
-            let markers: [Bytes] = shards.map(\.keys).map { $0.lower + ($0.contains($0.lower + name + [0xFF]) ? [] : [0]) + name }
+            let markers: [Bytes] = target.keyInEachShard(named: name)
             state.layouts.append(ImportState.Layout(lowerBounds: shards.map(\.keys.lower), markers: markers))
         }
         for request in requests { state.databases.insert(request.database.number) }
         (state.holdsKeys, state.holdsFields) = (state.holdsKeys || times.hasHeldKeys, state.holdsFields || times.hasHeldFields)
+        if times.hasLateFields { state.hasLateFields = true }
         if state != before { try save() }
     }
 
@@ -229,7 +247,7 @@ final class ImportWriter {
     }
 
     private var lostKeys: ExitFailure {
-        .configuration("the cluster no longer has what the import in \(folder.path) has written: begin anew with --flush")
+        .configuration("the cluster no longer has what the import in \(folder.path) has written: \(ImportState.beginAnew)")
     }
 
     /// Throws if another client has deleted a marker, as `FLUSHALL` does.

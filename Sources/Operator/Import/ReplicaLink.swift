@@ -8,8 +8,6 @@ import Synchronization
 final class ReplicaLink: Sendable {
     struct Status {
         var replication: ImportState.Replication
-        /// The offset in the spool that is reported to the server, so that its `INFO` and `WAIT` tell what the cluster has.
-        var applied: Int = 0
         /// Why there is no connection.
         var trouble: String?
         /// The link has ended for good.
@@ -47,7 +45,8 @@ final class ReplicaLink: Sendable {
         guard answer.first == "CONTINUE" else {
             throw ExitFailure.unavailable(
                 "\(server.address) no longer has the changes that the import lacks: it has restarted, or its repl-backlog-size is too small. "
-                    + "Begin anew with --flush, or keep what has come with --cut-over --without-source")
+                    + "Keep what has come with --cut-over --without-source. If the source still has its data, you can \(ImportState.beginAnew)"
+            )
         }
         status.withLock { ($0.replication.id, $0.trouble) = (answer.count > 1 ? String(answer[1]) : replication.id, nil) }
         return stream
@@ -55,12 +54,13 @@ final class ReplicaLink: Sendable {
 
     private func receive(from stream: ReplicationStream) throws {
         var heardAt: ContinuousClock.Instant = .now
-        var told: (offset: Int, time: ContinuousClock.Instant) = (-1, .now)
+        var acknowledgeAt: ContinuousClock.Instant = .now
         while heardAt.duration(to: .now) < .seconds(SourceServer.silenceSecondsMax) {
-            let offset: Int = status.withLock { $0.replication.offset + $0.applied }
-            if offset != told.offset || told.time.duration(to: .now) > .milliseconds(500) {
-                stream.client.send(Reply.request(["REPLCONF", "ACK", String(offset)]))
-                told = (offset, .now)
+            // The server drops a silent replica. But an import can't take over, so it acknowledges no change: `FAILOVER` would choose
+            // it, and `WAIT` would count it.
+            if acknowledgeAt <= .now {
+                stream.client.send(Reply.request(["REPLCONF", "ACK", "0"]))
+                acknowledgeAt = .now + .milliseconds(500)
             }
             guard let bytes = try stream.bytes(within: .milliseconds(100)) else { continue }
             try spool.append(bytes)

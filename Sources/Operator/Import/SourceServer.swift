@@ -40,13 +40,34 @@ package struct SourceServer: Sendable {
         return client
     }
 
+    private func info(_ section: String) throws(QueryError) -> [String: String] {
+        let lines: [Substring] = try connect().ask(["INFO", section], timeoutSeconds: 10).text?.split(whereSeparator: \.isNewline) ?? []
+        let pairs: [[Substring]] = lines.map { $0.split(separator: ":", maxSplits: 1) }.filter { $0.count == 2 }
+        return Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { $1 }
+    }
+
+    /// Whether `min-replicas-to-write` is set.
+    var demandsReplicas: Bool { (try? info("replication"))?["min_slaves_good_slaves"] != nil }
+
+    /// Nil unless the server is a node of a Redis Cluster.
+    func share() throws(ExitFailure) -> SlotShare? {
+        let fields: [String: String]
+        do throws(QueryError) { fields = try info("cluster") } catch { throw .unavailable("the source can't be asked: \(error)") }
+        guard fields["cluster_enabled"] == "1" else { return nil }
+        do throws(QueryError) {
+            let text: String = try connect().ask(["CLUSTER", "NODES"], timeoutSeconds: 10).text ?? ""
+            guard let share = SlotShare(nodes: text) else { throw QueryError("the answer to CLUSTER NODES has an unknown form") }
+            return share
+        } catch {
+            throw .unavailable("\(address) is in a Redis Cluster, and does not name its slots: \(error). Its user needs +cluster|nodes")
+        }
+    }
+
     /// The offset that the server's replication stream has reached, and the name of that stream.
     func replication() throws(QueryError) -> ImportState.Replication {
-        let lines: [Substring] =
-            try connect().ask(["INFO", "replication"], timeoutSeconds: 10).text?.split(whereSeparator: \.isNewline) ?? []
-        func field(_ name: String) -> String? { lines.first { $0.hasPrefix(name + ":") }.map { String($0.dropFirst(name.count + 1)) } }
-        guard field("master_link_status") != "down" else { throw QueryError("it is a replica that has lost its primary", isAnswer: true) }
-        guard let id = field("master_replid"), let offset = field("master_repl_offset").flatMap({ Int($0) }) else {
+        let fields: [String: String] = try info("replication")
+        guard fields["master_link_status"] != "down" else { throw QueryError("it is a replica that has lost its primary", isAnswer: true) }
+        guard let id = fields["master_replid"], let offset = fields["master_repl_offset"].flatMap({ Int($0) }) else {
             throw QueryError("INFO has no replication offset", isAnswer: true)
         }
         return ImportState.Replication(id: id, offset: offset)

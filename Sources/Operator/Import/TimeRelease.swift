@@ -7,50 +7,56 @@ import Sharding
 /// Plain reads find the keys that need it, since they are far cheaper.
 struct TimeRelease {
     let target: ImportTarget
+    let band: Range<Int64>
+    /// The imports that still hold the times of their keys in the same band.
+    let others: [ImportClaims.Claim]
     let includesFields: Bool
 
     private static let keysOfScript: Int = 250
     /// A script's entry has a hash of each string that it uses.
     private static let bytesOfScript: Int64 = 1 << 20
-    private static let released: String = """
+    private var released: String {
+        """
         local function released(time)
-          if time >= \(HeldTimes.range.lowerBound) and time < \(HeldTimes.range.upperBound) then
-            return string.format('%.0f', time - \(HeldTimes.distance))
+          if time >= \(band.lowerBound) and time < \(band.upperBound) then
+            return string.format('%.0f', time - \(band.lowerBound))
           end
         end
 
         """
-    private static let keysScript: String =
-        released + """
-            for _, key in ipairs(KEYS) do
-              local time = released(redis.call('PEXPIRETIME', key))
-              if time then redis.call('PEXPIREAT', key, time) end
-            end
-            """
+    }
+    private static let keysScript: String = """
+        for _, key in ipairs(KEYS) do
+          local time = released(redis.call('PEXPIRETIME', key))
+          if time then redis.call('PEXPIREAT', key, time) end
+        end
+        """
     /// Takes a cursor, and returns the next one.
-    private static let fieldsScript: String =
-        released + """
-            if redis.call('TYPE', KEYS[1]).ok ~= 'hash' then return '0' end
-            local page = redis.call('HSCAN', KEYS[1], ARGV[1], 'COUNT', 200, 'NOVALUES')
-            for _, field in ipairs(page[2]) do
-              local time = released(redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, field)[1])
-              if time then redis.call('HPEXPIREAT', KEYS[1], time, 'FIELDS', 1, field) end
-            end
-            return page[1]
-            """
+    private static let fieldsScript: String = """
+        if redis.call('TYPE', KEYS[1]).ok ~= 'hash' then return '0' end
+        local page = redis.call('HSCAN', KEYS[1], ARGV[1], 'COUNT', 200, 'NOVALUES')
+        for _, field in ipairs(page[2]) do
+          local time = released(redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, field)[1])
+          if time then redis.call('HPEXPIREAT', KEYS[1], time, 'FIELDS', 1, field) end
+        end
+        return page[1]
+        """
 
     func run(progress: (_ keyCount: Int) -> Void) throws {
         var keyCount: Int = 0
         for (database, _) in try target.sizes() {
-            try target.forEachPageOfKeys(in: database) { keys in
+            try target.forEachPageOfKeys(in: database) { page in
+                let keys: [Bytes] = page.filter(isOwn)
                 let times: [Reply] = try target.ask(keys.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)
-                try release(zip(keys, times).filter { Self.isHeld($0.1) }.map(\.0), in: database)
+                try release(zip(keys, times).filter { isHeld($0.1) }.map(\.0), in: database)
                 keyCount += keys.count
                 progress(keyCount)
             }
             guard includesFields else { continue }
             try target.forEachPageOfKeys(in: database, type: "hash") { keys in
-                var cursors: [(key: Bytes, cursor: Bytes)] = try mayHoldFields(keys, in: database).map { ($0, Bytes(word: 0)) }
+                var cursors: [(key: Bytes, cursor: Bytes)] = try mayHoldFields(keys.filter(isOwn), in: database).map {
+                    ($0, Bytes(word: 0))
+                }
                 while !cursors.isEmpty {
                     let replies: [Reply] = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
                     cursors = zip(cursors, replies).map { ($0.key, $1.bulk ?? Bytes(word: 0)) }.filter { $0.cursor != Bytes(word: 0) }
@@ -60,8 +66,10 @@ struct TimeRelease {
         }
     }
 
+    private func isOwn(_ key: Bytes) -> Bool { !others.contains { $0.covers(key) } }
+
     /// After an error, the script has to look.
-    private static func isHeld(_ time: Reply) -> Bool { if case .integer(let time) = time { HeldTimes.range ~= time } else { true } }
+    private func isHeld(_ time: Reply) -> Bool { if case .integer(let time) = time { band ~= time } else { true } }
 
     /// Leaves out the hashes that fit one page and have no held field.
     private func mayHoldFields(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
@@ -77,7 +85,7 @@ struct TimeRelease {
             }
         }
         let times: [Reply] = try target.ask(questions, in: database)
-        return large + zip(questions, times).filter { $0.1.errorText != nil || $0.1.items.contains(where: Self.isHeld) }.map { $0.0[1] }
+        return large + zip(questions, times).filter { $0.1.errorText != nil || $0.1.items.contains(where: isHeld) }.map { $0.0[1] }
     }
 
     private func release(_ keys: [Bytes], in database: Database) throws {
@@ -104,7 +112,8 @@ struct TimeRelease {
     /// The calls are made anew for each attempt, since the shards may have changed.
     private func run(_ script: String, in database: Database, calls: () -> [[Bytes]]) throws -> [Reply] {
         try target.retrying { _ in
-            let replies: [Reply] = try target.attempt(calls().map { [Bytes(word: "EVAL"), Bytes(script.utf8)] + $0 }, in: database)
+            let replies: [Reply] = try target.attempt(
+                calls().map { [Bytes(word: "EVAL"), Bytes(word: released + script)] + $0 }, in: database)
             if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(error, isAnswer: true) }
             return replies
         }
