@@ -57,7 +57,8 @@ struct MemberScan: ReadOperation {
         -> DataCommand
     {
         DataCommand(name, arity: -3, [.readonly], keys: .reads, group, tips: [.anyOutput], since: "2.8.0", summary) {
-            var (scan, options) = (MemberScan(kind: kind, cursor: try $0.cursor(2)), $0.options(from: 3))
+            let cursor: MemberCursor = MemberCursor(try $0.cursor(2))
+            var (scan, options) = (MemberScan(kind: kind, cursor: cursor.hash), $0.options(from: 3))
             while let word = options.word() {
                 switch word {
                 case "NOVALUES" where kind == .hash, "NOSCORES" where kind == .sortedSet: scan.omitsValues = true
@@ -67,12 +68,14 @@ struct MemberScan: ReadOperation {
                 }
             }
             scan.key = try $0.key(1)
-            return .read(scan, .page)
+            scan.count = cursor.memberCount(for: scan.count)
+            return .read(scan, cursor.form(itemsOfMember: scan.hasValues ? 2 : 1))
         }
     }
 
     var code: OperationCode { .collection(2) }
     var isLinear: Bool { pattern == nil }
+    private var hasValues: Bool { !omitsValues && kind != .set }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
@@ -100,7 +103,7 @@ struct MemberScan: ReadOperation {
             let member = MemberSubkey.member(element.subkey)
             guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return true }
             answer.append(member)
-            if !omitsValues, kind != .set { answer.append(element.shownValue(in: kind)) }
+            if hasValues { answer.append(element.shownValue(in: kind)) }
             return true
         }
         return .page(next: isAtEnd ? 0 : last &+ 1, keys: answer)
