@@ -43,6 +43,16 @@ import Testing
         #expect(changes.version == 3)
     }
 
+    @Test func onlyAFileMayRemoveAnAbsentPassword() throws {
+        let files = try Users(text: "user app on >right <wrong")
+        var changes = UserChanges()
+        for rules in [["<wrong"], ["!" + String(repeating: "a", count: 64)], ["<right", "<right"], ["nopass", "<right"]] {
+            #expect(throws: RequestError.self) { try changes.apply(.set(name: "app", rules: rules), files: files) }
+        }
+        #expect(try changes.apply(.set(name: "app", rules: [">new", "<right"]), files: files) == .ok)
+        #expect(changes.version == 1)
+    }
+
     @Test func aNewNodeServesNoKeyBeforeItKnowsItsUsers() throws {
         let client = try TestClient()
         client.gateway.awaitUsers()

@@ -73,7 +73,7 @@ struct ACLSelector: Hashable, Sendable {
             try allowKeys(String(rest[rest.index(after: tilde)...]), use)
         case (_, "&"):
             guard !allowsAllChannels else { throw RuleProblem("all channels are allowed already: begin with resetchannels") }
-            if !channels.contains(rest) { channels.append(rest) }
+            if !channels.contains(where: { $0.utf8.elementsEqual(rest.utf8) }) { channels.append(rest) }
         default: throw RuleProblem("there is no such rule")
         }
     }

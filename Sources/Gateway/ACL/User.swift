@@ -72,8 +72,17 @@ struct UserDefinition {
     var root = ACLSelector()
     var selectors: [ACLSelector] = []
 
-    /// `rule` is a word of `ACL SETUSER`, or a selector in parentheses.
-    mutating func apply(_ rule: String) throws(RuleProblem) {
+    /// Applies a rule of `ACL SETUSER`. Unlike a file, which has to load as it did under earlier releases, it can't remove an absent password.
+    mutating func apply(requested rule: String) throws(RuleProblem) {
+        let count: Int = passwords.count
+        try apply(rule)
+        if rule.first == "<" || rule.first == "!", passwords.count == count {
+            throw RuleProblem("The password you are trying to remove from the user does not exist")
+        }
+    }
+
+    /// `rule` is one word, or a selector in parentheses.
+    private mutating func apply(_ rule: String) throws(RuleProblem) {
         switch rule.lowercased() {
         case "on": isOn = true
         case "off": isOn = false
@@ -113,8 +122,9 @@ struct UserDefinition {
     }
 
     private mutating func change(_ hash: String, adds: Bool) {
-        passwords.removeAll { $0 == hash }
-        if adds { (hasNoPassword, passwords) = (false, passwords + [hash]) }
+        guard adds else { return passwords.removeAll { $0 == hash } }
+        hasNoPassword = false
+        if !passwords.contains(hash) { passwords.append(hash) }
     }
 }
 

@@ -34,7 +34,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
         case .set(let name, let rules):
             var definition: UserDefinition = users[name]?.definition ?? UserDefinition(name: name)
             for rule in UserDefinition.joiningSelectors(rules) where !rule.isEmpty {
-                do throws(RuleProblem) { try definition.apply(rule) } catch {
+                do throws(RuleProblem) { try definition.apply(requested: rule) } catch {
                     throw RequestError("ERR Error in ACL SETUSER modifier '\(rule.prefix(128))': \(error.text)")
                 }
             }
