@@ -174,7 +174,7 @@ final class ProcedureRun {
         case .publish(let isSharded):
             effectByteCount += arguments[1].count + arguments[2].count
             try checkMemory(effectByteCount)
-            publications.append(Publication(channel: arguments.copy(1), payload: arguments.copy(2), isSharded: isSharded))
+            publications.append(try Publication(request: arguments, isSharded: isSharded))
             // The subscribers are known only once the log has the script's effects.
             return Reply.integer(0).bytes(as: version)
         }

@@ -1,6 +1,7 @@
 import Gateway
 import NIOCore
 import Paxos
+import ShardState
 import Sharding
 import Testing
 
@@ -77,6 +78,18 @@ import Testing
         #expect(try watch.client.received().hasSuffix("c h 7002 h 7001\r\n"))
         watch.tick(2)
         #expect(try watch.client.received().hasSuffix("c h 7001 h 7003\r\n"))
+    }
+
+    @Test(arguments: ["+switch-master", "-sdown"]) func noClientPublishesASentinelsEvent(channel: String) throws {
+        let listener = try TestClient()
+        let other = try TestClient(beside: listener)
+        _ = try listener.ask("SUBSCRIBE", channel) + listener.ask("PSUBSCRIBE", "*")
+        #expect(try other.ask("PUBLISH", channel, "x").contains("reserved for Sentinel"))
+        try other.send("MULTI\r\nSET a 1\r\nPUBLISH \(channel) x\r\nEXEC\r\n")
+        #expect(try other.received().contains("reserved for Sentinel"))
+        listener.gateway.received(.published(Publication(channel: Array(channel.utf8), payload: [])))
+        #expect(try listener.received() == "")
+        #expect(try other.ask("PUBLISH", "+15550100", "x") == ":1\r\n")
     }
 
     @Test(arguments: [false, true]) func onlyTheHostsOfSentinelClientsAreSentAway(hasAsked: Bool) throws {

@@ -56,7 +56,7 @@ enum PubSubCommands {
         @Sendable func publication(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> Publication {
             let (byteCount, bound) = (arguments[1].count + arguments[2].count, gateway.limits.publishedBytesMax)
             guard byteCount <= bound else { throw RequestError("ERR a message of \(byteCount) bytes is over the limit of \(bound)") }
-            return Publication(channel: arguments.copy(1), payload: arguments.copy(2), isSharded: isSharded)
+            return try Publication(request: arguments, isSharded: isSharded)
         }
         return CommandSpecification(
             name, arity: 3, [.pubsub] + .quick, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since, complexity: complexity,

@@ -49,6 +49,8 @@ extension Gateway {
 
     /// To the subscribers of all nodes. Returns how many of this node's got it.
     func publish(_ publication: Publication) -> Int {
+        // A leader of an older release lets its scripts publish on any channel.
+        guard !publication.isSentinelEvent else { return 0 }
         if NodeNotice(publication) == nil { broadcast(.published(publication)) }
         return deliver(publication)
     }
@@ -58,6 +60,8 @@ extension Gateway {
         case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
             sentinelClients.received(hosts: publication.payload)
         case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
+        // No node broadcasts its own Sentinel events, so this one is from a client of an older release.
+        case .published(let publication) where publication.isSentinelEvent: break
         case .published(let publication):
             // Other nodes can't be made to wait.
             if !(0..<loop.all.count).contains(where: { loop.all.isFull($0) }) { _ = deliver(publication) }
