@@ -40,6 +40,8 @@ package final class Gateway: LoopMember {
     package var clusterFile = ""
     /// Empty. It is kept so that a push allocates no queue.
     var sparePushes: [Push] = []
+    /// How often shards have reported missed changes since all caches were emptied for that. Nil if that was not just now.
+    var missedChangesCount: Int?
     package let scripts: ScriptRegistry
     var localScripts: LocalScripts = LocalScripts()
     /// Sends a message to the gateways of all other nodes.

@@ -5,14 +5,22 @@ import ShardState
 /// Has the table report changed keys while they are needed, and sends them to subscribed nodes, which do not apply the shard's log.
 final class ChangePublisher {
     private static let subscriptionTimeout: TimeSpan = .milliseconds(10_000)
+    /// A healthy replica would exceed a shorter bound on staleness now and then.
+    private static let ageMin: TimeSpan = .milliseconds(1000)
 
+    private let replica: Replica
+    private let ageMax: TimeSpan
     private let table: any TablePort
     private let loopback: Loopback
     /// The number of each node's last message, by which the node detects a gap.
     private var subscribers: [NodeID: (number: UInt64, until: Instant)] = [:]
     private var isTableReporting: Bool = false
+    /// Nil while no client and no node relies on this table's changes.
+    private var caches: CacheDeadline?
 
-    init(table: any TablePort, loopback: Loopback) {
+    init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, loopback: Loopback) {
+        self.replica = replica
+        ageMax = max(stalenessMax, Self.ageMin)
         self.table = table
         self.loopback = loopback
     }
@@ -31,7 +39,27 @@ final class ChangePublisher {
         return number == nil
     }
 
+    var deadline: Instant { caches?.instant ?? .distantFuture }
+
+    /// Returns true if the table has been stale for so long that this node's clients have to empty their caches. Subscribers are told here.
+    func expireCaches(hasClients: Bool, at now: Instant) -> Bool {
+        caches = hasClients || !subscribers.isEmpty ? caches ?? CacheDeadline(ageMax: ageMax, at: now) : nil
+        guard now >= deadline else { return false }
+        subscribers = subscribers.filter { $0.value.until > now }
+        if let age = staleness(at: now) { caches?.extend(from: now - age) }
+        guard caches?.expire(at: now) == true else { return false }
+        publish(nil, at: now)
+        return hasClients
+    }
+
+    private func staleness(at now: Instant) -> TimeSpan? {
+        replica.updateLease()
+        return replica.group.staleness(at: now)
+    }
+
+    /// A stale replica does not answer, so the subscriber moves on to another one.
     func confirmSubscription(of node: NodeID) {
+        guard let age = staleness(at: replica.timing.now), age <= ageMax else { return }
         if let number = subscribers[node]?.number { loopback.send(.changes(number: number, KeyChanges()), to: node) }
     }
 

@@ -82,7 +82,7 @@ package final class ShardServer: CommandExecutor {
             settings: settings, compactedUpTo: recovered.compactedUpTo, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
         clients = makeClient(settings, timing) { loopback.send($0, to: $1) }
-        publisher = ChangePublisher(table: table, loopback: loopback)
+        publisher = ChangePublisher(replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
         hashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
         self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
         backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
@@ -245,6 +245,7 @@ package final class ShardServer: CommandExecutor {
         claim?.tick()
         transactions.tick(isLeader: replica.status.leads != nil)
         updateChangeReporting()
+        if publisher.expireCaches(hasClients: reportsChanges && hasTable, at: timing.now) { onChanges(nil) }
         for (command, completion) in levelGate.ready(replica.status, isBeginning: replica.group.isBeginning) {
             execute(command, isLocal: false, completion: completion)
         }
@@ -284,7 +285,7 @@ package final class ShardServer: CommandExecutor {
     private func arm() {
         let deadline = min(
             replica.status.deadline, replica.expiry.deadline(under: replica.status.leads), levelGate.deadline, clients.deadline,
-            blockedClients?.deadline ?? .distantFuture,
+            blockedClients?.deadline ?? .distantFuture, publisher.deadline,
             senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashes.deadline,
             procedures?.deadline ?? .distantFuture, handovers.deadline, transactions.deadline)
         timer.arm(at: deadline, timing)
@@ -384,8 +385,8 @@ package final class ShardServer: CommandExecutor {
     package func reportChanges(_ isWanted: Bool) {
         reportsChanges = isWanted
         updateChangeReporting()
-        // A quiescent witness has no other reason to wake, and has to ask a peer for the changes.
-        if replica.isWitness { timing.requestIteration() }
+        // A quiescent replica has no other reason to set its timer.
+        timing.requestIteration()
     }
 
     /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.

@@ -1,4 +1,5 @@
 import Paxos
+import Replica
 import Rows
 
 /// Subscribes to a shard's changed keys at another node's `ChangePublisher`, because this node does not apply the shard's log.
@@ -15,35 +16,48 @@ struct ChangeSubscription {
         case anything
     }
 
-    private(set) var isWanted = false
+    private let stalenessMax: TimeSpan
+    /// Nil while the changes are not wanted.
+    private var caches: CacheDeadline?
     private var node: NodeID?
     private var askedAt = Instant.zero
     private var receivedAt = Instant.zero
     /// The number of the last message. Nil before the first.
     private var number: UInt64?
 
-    mutating func set(_ isWanted: Bool) {
+    init(stalenessMax: TimeSpan) { self.stalenessMax = stalenessMax }
+
+    private var isWanted: Bool { caches != nil }
+
+    mutating func set(_ isWanted: Bool, at now: @autoclosure () -> Instant) {
         guard isWanted != self.isWanted else { return }
-        self = ChangeSubscription()
-        self.isWanted = isWanted
+        self = ChangeSubscription(stalenessMax: stalenessMax)
+        // A healthy peer may send only one message in each interval.
+        if isWanted { caches = CacheDeadline(ageMax: max(stalenessMax, Self.interval * 2), at: now()) }
     }
 
-    var deadline: Instant { isWanted ? askedAt + Self.interval : .distantFuture }
+    var deadline: Instant { caches.map { min($0.instant, askedAt + Self.interval) } ?? .distantFuture }
+
+    /// Returns true if no peer has reported for so long that clients have to empty their caches.
+    mutating func expireCaches(at now: Instant) -> Bool { caches?.expire(at: now) ?? false }
 
     /// Returns the node to ask now, if it is time. `hasLost` says that the previous node has timed out. `peers` are not empty.
     mutating func nodeToAsk(among peers: [NodeID], at now: Instant) -> (node: NodeID, hasLost: Bool)? {
-        guard isWanted, now >= deadline else { return nil }
+        guard isWanted, now >= askedAt + Self.interval else { return nil }
         askedAt = now
         if let node, now - receivedAt <= Self.timeout { return (node, false) }
         let next = peers[node.flatMap(peers.firstIndex).map { ($0 + 1) % peers.count } ?? 0]
         defer { (node, receivedAt, number) = (next, now, nil) }
+        if number != nil { caches?.extend(from: now) }
         return (next, number != nil)
     }
 
     /// `changes` is nil if any key may have changed. An answer without changes has the number of the message before it.
     mutating func received(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
         guard isWanted, node == self.node else { return .none }
-        receivedAt = now
+        caches?.extend(from: now)
+        // A stale peer sends only nil, and has to be replaced like a silent one.
+        if changes != nil { receivedAt = now }
         let isEmpty = changes.map { $0.changes.isEmpty && !$0.isFlushed } ?? false
         defer { self.number = number }
         guard let last = self.number, number == last &+ (isEmpty ? 0 : 1), let changes else { return .anything }

@@ -3,6 +3,7 @@ package import Paxos
 package import Replica
 package import Rows
 package import ShardState
+import Sharding
 
 /// This node's clients of one shard. Each has a session of its own, so that none waits for another's commands. Most nodes need only the first.
 package final class ShardClients: ClientPort {
@@ -23,7 +24,7 @@ package final class ShardClients: ClientPort {
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
     package var peers: [NodeID] { didSet { for client in [main] + others { client.peers = peers } } }
-    private var subscription = ChangeSubscription()
+    private var subscription: ChangeSubscription
     package var onChanges: (KeyChanges?) -> Void = { _ in }
     private var leader: NodeID?
     private var isNotMember = false
@@ -32,6 +33,7 @@ package final class ShardClients: ClientPort {
         self.send = send
         self.timing = timing
         peers = settings.peers
+        subscription = ChangeSubscription(stalenessMax: settings.cluster.stalenessMax)
         make = { ShardClient(settings, timing, isLongPolling: $0, send: send) }
         main = make(false)
     }
@@ -77,7 +79,7 @@ package final class ShardClients: ClientPort {
         for client in others { client.leaderIs(leader, isNotMember: isNotMember) }
     }
 
-    package func watchChanges(_ isWanted: Bool) { subscription.set(isWanted && !peers.isEmpty) }
+    package func watchChanges(_ isWanted: Bool) { subscription.set(isWanted && !peers.isEmpty, at: timing.now) }
 
     private func receivedChanges(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID) {
         switch subscription.received(number, changes, from: node, at: timing.now) {
@@ -94,6 +96,7 @@ package final class ShardClients: ClientPort {
             send(.changesWanted, node)
             if hasLost { onChanges(nil) }
         }
+        if subscription.expireCaches(at: timing.now) { onChanges(nil) }
         main.tick()
         for client in others { client.tick() }
     }

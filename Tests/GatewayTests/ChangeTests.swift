@@ -1,5 +1,7 @@
 import Commands
 import Gateway
+import NIOCore
+import NIOEmbedded
 import Replica
 import Routing
 import Rows
@@ -26,6 +28,37 @@ import Testing
         #expect(try client.ask("DEL", "a") == ":0\r\n" && told(of: set) && told(of: delete))
         #expect(try client.ask("SET", "a", "1") == "+OK\r\n" && !told(of: set) && told(of: set))
         #expect(try client.ask("SET", "a", "2", "NX") == "_\r\n" && told(of: set))
+    }
+
+    @Test(arguments: ["QUIT", "RESET", "CLIENT TRACKING OFF"]) func aClientThatStopsTrackingLeavesNoKeys(line: String) throws {
+        let client = try tracker()
+        let other = try TestClient(beside: client)
+        try other.send("CLIENT TRACKING ON\r\nMGET a b c\r\n")
+        _ = try client.ask("GET", "a")
+        try other.send(line + "\r\n")
+        #expect(try client.ask("INFO").contains("tracking_total_keys:1\r\n"))
+        client.gateway.changed(change("a"))
+        #expect(try client.received() == invalidated("a"))
+    }
+
+    @Test func aClosedClientDoesNotBeginToTrack() throws {
+        let client = try TestClient()
+        client.service.answersAtOnce = false
+        try client.send("MULTI\r\nSET a 1\r\nCLIENT TRACKING ON\r\nEXEC\r\n")
+        client.channel.close(promise: nil)
+        client.channel.embeddedEventLoop.run()
+        client.service.answer()
+        #expect(!client.service.reportsChanges)
+    }
+
+    @Test func manyStaleShardsShareTheirInvalidations() throws {
+        let client = try tracker("BCAST")
+        for _ in 0..<100 { client.gateway.changed(nil) }
+        for _ in 0..<2 {
+            #expect(try client.received() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
+            client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
+        }
+        #expect(try client.received() == "")
     }
 
     private func tracker(_ options: String...) throws -> TestClient {

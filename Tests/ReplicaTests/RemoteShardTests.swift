@@ -186,6 +186,23 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().isEmpty)
     }
 
+    @Test func withoutAnyReportTheCachesAreEmptiedAgainAndAgain() throws {
+        let node = try RemoteNode()
+        node.shard.reportChanges(true)
+        node.run(for: ClusterSettings().stalenessMax * 2)
+        #expect(node.changes == [nil, nil])
+    }
+
+    @Test func aStaleNodeIsReplacedByAnother() throws {
+        let node = try RemoteNode()
+        node.shard.reportChanges(true)
+        for number in UInt64(70)..<75 {
+            node.run(for: .milliseconds(1_000))
+            node.shard.received(.changes(number: number, nil), from: n2)
+        }
+        #expect(node.takeSent().map(\.to).contains(n3))
+    }
+
     private struct Unexpected: Error {}
 }
 

@@ -1,4 +1,5 @@
 import Commands
+import NIOCore
 import Replica
 package import Rows
 import Scripting
@@ -7,24 +8,32 @@ import Synchronization
 
 /// Keyspace notifications and invalidations. Every node learns of every change, and notifies its own clients.
 extension Gateway {
-    /// Nil where a shard's table has been replaced: any key may have changed. One gateway gets the call, for the clients of all loops.
+    /// Nil where a shard's table has been replaced, or is stale: any key may have changed. One gateway gets the call, for the clients of all loops.
     package func changed(_ changes: KeyChanges?) {
+        guard let changes else { return missedChanges() }
         if !options.keyspaceEvents.isOff {
-            for change in changes?.changes ?? [] {
+            for change in changes.changes {
                 for publication in options.keyspaceEvents.publications(change) { _ = deliver(publication) }
             }
         }
         withClients { clients in
             guard !clients.tracking.modes.isEmpty else { return }
-            if changes?.isFlushed ?? true {
-                clients.tracking.forgetKeys()
-                for client in clients.tracking.modes.keys.sorted() { clients.invalidate(nil, for: client) }
-            }
-            guard let changes else { return }
+            if changes.isFlushed { clients.invalidateAll() }
             let writer: UInt64? = clients.tracking.ownWrites.takeWriter(of: changes) ?? Self.scriptClient(of: changes, clients.tracking)
             let keys: [Key] = changes.changes.map(\.key)
             clients.tracking.recent.add(keys, by: writer)
             clients.invalidate(keys, by: writer)
+        }
+    }
+
+    /// Empties all caches. Each shard of a node that is cut off asks for that, so those that follow closely share one more invalidation.
+    private func missedChanges() {
+        guard shared.clients.withLock({ !$0.tracking.modes.isEmpty }) else { return }
+        missedChangesCount = missedChangesCount.map { $0 + 1 } ?? 0
+        guard missedChangesCount == 0 else { return }
+        withClients { $0.invalidateAll() }
+        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [weak self] in
+            if let count = self?.missedChangesCount.take(), count > 0 { self?.missedChanges() }
         }
     }
 
@@ -61,6 +70,8 @@ extension Gateway {
     }
 
     func track(_ client: ClientState, _ mode: Tracking.Mode?) {
+        // A transaction with `CLIENT TRACKING ON` may be answered after its connection has closed.
+        guard mode == nil || handlers[client.id] != nil else { return }
         withClients { $0.tracking.set(mode, for: client.id, of: client.user) }
         client.tracking = mode
         sharedStateChanged()

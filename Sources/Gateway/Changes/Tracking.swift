@@ -36,7 +36,7 @@ struct Tracking {
         }
     }
 
-    private var readers: [[UInt8]: Set<UInt64>] = [:]
+    private var readers: KeyReaders = KeyReaders()
     private var broadcasts: [UInt64: [[UInt8]]] = [:]
     /// As each client has begun to track.
     private(set) var modes: [UInt64: Mode] = [:]
@@ -48,13 +48,14 @@ struct Tracking {
     /// The clients with `NOLOOP`, by their trackers.
     private(set) var writers: [UInt64: UInt64] = [:]
 
-    var keyCount: Int { readers.count }
+    var keyCount: Int { readers.byKey.count }
 
-    /// Nil ends the client's tracking. Its keys go when they change next, or make room for others.
+    /// Nil ends the client's tracking.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
         if let earlier = modes[client] { writers[earlier.tracker] = nil }
         if let mode, mode.ignoresOwnWrites { writers[mode.tracker] = client }
         modes[client] = mode
+        if mode == nil { readers.remove(client) }
         if modes.isEmpty {
             ownWrites = OwnWrites()
             recent.stop()
@@ -65,7 +66,7 @@ struct Tracking {
 
     /// Call it before the read is sent, so that no change is missed.
     mutating func reads(_ client: UInt64, _ keys: [[UInt8]]) {
-        for key in keys { readers[key, default: []].insert(client) }
+        for key in keys { readers.add(client, to: key) }
     }
 
     /// Tracks what a script has read. Returns the keys that may have changed since the mark, and so are not tracked.
@@ -84,14 +85,14 @@ struct Tracking {
 
     /// The keys to evict from the table. They have to be invalidated. A `keysMax` of 0 allows any number, as in Redis.
     func surplus(over keysMax: Int) -> [[UInt8]] {
-        keysMax > 0 && readers.count > keysMax ? Array(readers.keys.prefix(readers.count - keysMax)) : []
+        keysMax > 0 && keyCount > keysMax ? Array(readers.byKey.keys.prefix(keyCount - keysMax)) : []
     }
 
     /// Returns the keys that have changed since the client began to read them. The reply may still have their old values.
     mutating func hasRead(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
-        let changed = keys.filter { readers[$0]?.contains(client) != true }
+        let changed = keys.filter { readers.byKey[$0]?.contains(client) != true }
         guard broadcasts[client] != nil else { return changed }
-        for key in keys where readers[key]?.remove(client) != nil && readers[key]?.isEmpty == true { readers[key] = nil }
+        for key in keys { readers.remove(client, from: key) }
         return changed
     }
 
@@ -100,8 +101,8 @@ struct Tracking {
     mutating func changed(_ keys: [[UInt8]], by writer: UInt64? = nil) -> [(client: UInt64, keys: [[UInt8]])] {
         var read: [UInt64: [[UInt8]]] = [:]
         for key in keys {
-            for client in readers.removeValue(forKey: key) ?? [] where broadcasts[client] == nil {
-                if client == writer { readers[key] = [client] } else { read[client, default: []].append(key) }
+            for client in readers.removeAll(of: key) where broadcasts[client] == nil {
+                if client == writer { readers.add(client, to: key) } else { read[client, default: []].append(key) }
             }
         }
         var told = read.map { (client: $0.key, keys: $0.value) }
@@ -121,7 +122,7 @@ struct Tracking {
     }
 
     mutating func forgetKeys() {
-        (readers, ownWrites) = ([:], OwnWrites())
+        (readers, ownWrites) = (KeyReaders(), OwnWrites())
         recent.forget()
     }
 }

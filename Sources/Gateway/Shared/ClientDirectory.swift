@@ -58,6 +58,11 @@ struct ClientDirectory {
         for (client, keys) in tracking.changed(keys, by: writer) { invalidate(keys, for: client) }
     }
 
+    mutating func invalidateAll() {
+        tracking.forgetKeys()
+        for client in tracking.modes.keys.sorted() { invalidate(nil, for: client) }
+    }
+
     /// Tells a client, or the one that it has named, to forget these keys; nil means all.
     mutating func invalidate(_ keys: [[UInt8]]?, for client: UInt64) {
         guard let mode = tracking.modes[client], let own = loops[client] else { return }

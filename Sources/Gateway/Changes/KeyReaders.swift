@@ -1,0 +1,28 @@
+import Rows
+
+/// Which clients track which keys. It is indexed both ways, so that a client that leaves takes its entries along.
+struct KeyReaders {
+    private(set) var byKey: [Key: Set<UInt64>] = [:]
+    private var byClient: [UInt64: Set<Key>] = [:]
+
+    mutating func add(_ client: UInt64, to key: Key) {
+        if byKey[key, default: []].insert(client).inserted { byClient[client, default: []].insert(key) }
+    }
+
+    mutating func remove(_ client: UInt64, from key: Key) {
+        byClient[client]?.remove(key)
+        byKey[key]?.remove(client)
+        if byKey[key]?.isEmpty == true { byKey[key] = nil }
+    }
+
+    mutating func remove(_ client: UInt64) {
+        for key in byClient.removeValue(forKey: client) ?? [] { remove(client, from: key) }
+    }
+
+    /// Returns the clients that have tracked the key.
+    mutating func removeAll(of key: Key) -> Set<UInt64> {
+        let clients: Set<UInt64> = byKey.removeValue(forKey: key) ?? []
+        for client in clients { byClient[client]?.remove(key) }
+        return clients
+    }
+}

@@ -1,0 +1,54 @@
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Sharding
+import Testing
+
+@Suite struct StaleCacheTests {
+    private func makeWorld(reads: ClusterSettings.Reads = .lease) -> World {
+        var cluster = ClusterSettings()
+        cluster.reads = reads
+        cluster.stalenessMax = .milliseconds(2_000)
+        let world = World(seed: 42, cluster: cluster, preferredLeader: NodeID(rawValue: 1))
+        for machine in world.machines { machine.start() }
+        #expect(world.run { world.leader?.node == NodeID(rawValue: 1) })
+        world.run(for: .milliseconds(500))
+        return world
+    }
+
+    @Test(arguments: [1, 3] as [UInt16], [ClusterSettings.Reads.lease, .quorum])
+    func aReplicaEmptiesTheCachesForAsLongAsItIsCutOff(node: UInt16, reads: ClusterSettings.Reads) throws {
+        let world = makeWorld(reads: reads)
+        let life = try #require(world[node].life)
+        var count = 0
+        life.server.onChanges = { if $0 == nil { count += 1 } }
+        life.server.reportChanges(true)
+        world.run(for: .milliseconds(7_000))
+        #expect(count == 0)
+        world.network.isolate(NodeID(rawValue: node))
+        world.run(for: .milliseconds(2_400))
+        #expect(count == 1)
+        world.run(for: .milliseconds(2_000))
+        #expect(count == 2)
+        world.network.heal()
+        world.run(for: .milliseconds(7_000))
+        #expect(count == 2 && world.failures == [])
+    }
+
+    @Test func aStaleReplicaTellsItsSubscribersAndConfirmsNothing() throws {
+        let world = makeWorld()
+        let life = try #require(world[3].life)
+        var sent: [KeyChanges?] = []
+        world.network.isLost = { message, _, _ in
+            if case .changes(_, let changes) = message { sent.append(changes) }
+            return false
+        }
+        life.server.received(.changesWanted, from: NodeID(rawValue: 2))
+        world.run(for: .milliseconds(100))
+        for other in world.nodes.prefix(2) { world.network.setCut(true, from: other, to: NodeID(rawValue: 3)) }
+        world.run(for: .milliseconds(2_400))
+        life.server.received(.changesWanted, from: NodeID(rawValue: 2))
+        #expect(sent == [KeyChanges(), nil])
+    }
+}
