@@ -8,8 +8,10 @@ package struct ClientFlow {
         case mutation
         /// A script, or a transaction with scripts, in a pipeline that has nothing else.
         case procedure
-        /// A write of several shards, without scripts. The coordinator keeps the order of those that share a key.
+        /// A write of several shards, without scripts. `PipelineOrder` hands neighbours over together.
         case spanning
+        /// `SCAN`, `DBSIZE` or `RANDOMKEY`, where a read of named keys could overtake it.
+        case keyspace
         /// Waits for all earlier commands, and all later ones wait for it.
         case alone
     }

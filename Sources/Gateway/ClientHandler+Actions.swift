@@ -29,26 +29,24 @@ extension ClientHandler {
         case .hangUp: flow.takeNoMore()
         case .query(let request, let form, let words):
             if case .command(.query(let query)) = request, words == nil, client.tracking == nil, read(query, form, client) { return }
-            guard let sequence = begin(action, .query, form, client) else { return }
+            guard let sequence = begin(action, kind(ofRead: request), form, client) else { return }
             if client.tracking != nil { ring.track(TrackedCommand(reading: request.keys, client, gateway), of: sequence) }
             let fallback = words.map { procedure(ProcedureRequest(words: $0, keys: request.keys), client) }
-            let shard = gateway.service.execute(request) { [self] reply in
+            order.execute(request, sequence) { [self] reply in
                 // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
                 if let fallback, reply == .outcome(.failed(.needsProcedure)) { return order.sendFallback(fallback, sequence) }
                 completed(sequence, reply, isQuery: true)
             }
-            routed(sequence, to: shard)
         case .mutation(let mutation, let form):
             // A change of all shards takes several steps, which no command of this client may overtake.
             let kind: ClientFlow.Kind = mutation.isClusterWide ? .alone : kind(ofWrite: mutation.keys, [.mutation(mutation)])
             guard let sequence = begin(action, kind, form, client) else { return }
             if client.tracking != nil { ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
             let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
-            let shard = gateway.service.execute(.command(.mutation(mutation))) { [self] reply in
+            order.execute(.command(.mutation(mutation)), sequence) { [self] reply in
                 if let ownKey { gateway.hasWritten(ownKey, reply, client) }
                 completed(sequence, reply, isQuery: false)
             }
-            routed(sequence, to: shard)
         case .blocked(let request):
             guard let sequence = begin(action, .alone, request.formAfterWaiting, client) else { return }
             waiting.blocked = waiting.next
@@ -90,7 +88,8 @@ extension ClientHandler {
             guard let sequence = begin(action, .query, .value, client) else { return }
             gateway.service.administer(request) { [self] in completed(sequence, Reply($0)) }
         case .keys(let pattern, let database):
-            guard let sequence = begin(action, .query, .value, client) else { return }
+            // A read behind it would overtake its later pages.
+            guard let sequence = begin(action, .alone, .value, client) else { return }
             let isWanted = { [self] in context != nil }
             let collection = KeysCollection(
                 gateway: gateway, pattern: pattern, in: database, isLocal: client.readsLocally, isWanted: isWanted
@@ -111,6 +110,15 @@ extension ClientHandler {
         guard flow.begin(.mutation) else { return false }
         order.hold(query, appendSlot(.read, form, client, work: takenWork))
         return true
+    }
+
+    private func kind(ofRead request: ServiceRequest) -> ClientFlow.Kind {
+        switch request {
+        case .command, .localQuery, .strayed, .databaseSizes: .query
+        // At a leader, these wait for prepared transactions.
+        case .scan, .count: gateway.service.shardCount > 1 ? .keyspace : .query
+        case .randomKey: .keyspace
+        }
     }
 
     private func kind(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command]) -> ClientFlow.Kind {
@@ -225,10 +233,9 @@ extension ClientHandler {
             return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
         }
         let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
-        let shard = gateway.service.execute(.command(command)) { [self] in
+        order.execute(.command(command), sequence) { [self] in
             completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
         }
-        routed(sequence, to: shard)
     }
 
     private func completed(_ sequence: Int, _ reply: ServiceReply, of parts: [QueuedTransaction.Part], isQuery: Bool) {

@@ -392,7 +392,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        guard context != nil else { return }
+        guard context != nil else { return order.releaseCrossShard() }
         scheduleProcessing()
         if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }
         // Most replies are the next one that is owed.
@@ -490,5 +490,6 @@ package final class ClientHandler: ChannelDuplexHandler {
         next = nil
         countHeld()
         stall.cancel()
+        order.releaseCrossShard()
     }
 }

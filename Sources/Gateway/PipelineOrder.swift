@@ -25,6 +25,10 @@ final class PipelineOrder {
     private var reads: [(query: Query, sequence: Int)] = []
     private var procedures: [(procedure: Procedure, sequence: Int)] = []
     private var publications: Deque<(publication: Publication, sequence: Int)> = []
+    /// A command across shards and its later neighbours. They wait until all earlier commands are answered.
+    private var crossShard: [PipelinedCommand] = []
+    /// A command across shards is held, or may be under way.
+    private var hasCrossShard: Bool = false
 
     /// It has needed another shard, and runs again once all earlier commands are answered.
     private var strayed: (procedure: Procedure, sequence: Int)?
@@ -90,6 +94,26 @@ final class PipelineOrder {
     /// The message goes out once all earlier commands are answered. Later writes do not wait for that.
     func hold(_ publication: Publication, _ sequence: Int) { publications.append((publication, sequence)) }
 
+    /// Sends a read or a write that has begun in the connection's flow, or holds it behind a command across shards.
+    func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
+        let kind: ClientFlow.Kind = handler.flow.kind
+        if handler.flow.underway == 1 { hasCrossShard = false }
+        if kind == .spanning || kind == .query, case .command(let command) = request, hasCrossShard || !service.isPlainRead(command) {
+            hasCrossShard = true
+            crossShard.append((command, completion))
+            handler.routed(sequence, to: nil)
+        } else {
+            handler.routed(sequence, to: service.execute(request, completion: completion))
+        }
+    }
+
+    /// Call this also after the connection has closed: a client need not wait for the replies to its writes.
+    func releaseCrossShard() {
+        guard !crossShard.isEmpty, handler.flow.underway == crossShard.count else { return }
+        hasCrossShard = crossShard.contains { !service.isPlainRead($0.command) }
+        service.execute(inOrder: exchange(&crossShard, with: []))
+    }
+
     /// The procedure has begun in the connection's flow.
     func take(_ procedure: Procedure, _ sequence: Int) {
         handler.flow.procedureCount += 1
@@ -116,6 +140,7 @@ final class PipelineOrder {
 
     /// Call this when no further request can be taken at the moment.
     func release() {
+        releaseCrossShard()
         if !procedures.isEmpty { sendProcedures(besides: 0) }
         if let (procedure, sequence) = strayed, handler.ring.isFirst(sequence) {
             strayed = nil

@@ -10,6 +10,8 @@ package protocol CommandService: AnyObject {
 
     /// Returns the ordinal of the command's shard; nil if it concerns several or none.
     @discardableResult func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int?
+    /// Takes neighbouring reads, or neighbouring writes, of one pipeline. None overtakes an earlier one in a shard that both use.
+    func execute(inOrder commands: [PipelinedCommand])
     /// What `CommandExecutor.answerAtOnce` gives for the command's shard, and that shard's ordinal.
     func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
@@ -34,7 +36,23 @@ package protocol CommandService: AnyObject {
 extension CommandService {
     package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
+
+    /// Without a coordinator, each shard gets the commands in their order.
+    package func execute(inOrder commands: [PipelinedCommand]) { executeEach(commands) }
+
+    func executeEach(_ commands: [PipelinedCommand]) {
+        for (command, completion) in commands { execute(.command(command), completion: completion) }
+    }
+
+    /// Whether the command only reads, and needs no coordinator.
+    package func isPlainRead(_ command: Command) -> Bool {
+        guard case .query = command else { return false }
+        guard shardCount > 1, case .several(let keys) = command.keys else { return true }
+        return placement(of: keys) != .severalShards
+    }
 }
+
+package typealias PipelinedCommand = (command: Command, completion: (ServiceReply) -> Void)
 
 package enum KeyPlacement: Hashable, Sendable {
     case oneShard

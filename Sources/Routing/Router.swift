@@ -117,6 +117,11 @@ package final class Router: CommandService {
         return nil
     }
 
+    package func execute(inOrder commands: [PipelinedCommand]) {
+        guard commands.count > 1, let coordinator else { return executeEach(commands) }
+        PipelineRun(commands, self, coordinator).advance()
+    }
+
     package func placement(of keys: [Key]) -> KeyPlacement {
         var (first, placement): (Int?, KeyPlacement) = (nil, .oneShard)
         for key in keys {

@@ -48,6 +48,38 @@ import Testing
         #expect(sent == expected)
     }
 
+    @Test(arguments: [
+        ("MGET a b", "GET a"), ("GET a", "MGET a b"), ("MGET a b", "MULTI;GET a;EXEC"), ("RENAME a b", "MSET a2 1 b2 1"),
+        ("DBSIZE", "GET a"), ("KEYS *", "GET a"),
+    ])
+    func aCommandAcrossShardsNeitherOvertakesNorIsOvertaken(first: String, second: String) throws {
+        (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
+        try client.send(lines(first))
+        try client.send(lines(second))
+        #expect(sent.count == 1)
+        client.service.answer()
+        _ = try client.received()
+        #expect(sent.count == 2)
+    }
+
+    @Test func readsOfOneShardDoNotWaitForEachOtherAfterOneAcrossShards() throws {
+        (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
+        for line in ["MGET a b", "GET a"] { try client.send(lines(line)) }
+        client.service.answer()
+        _ = try client.received()
+        try client.send(lines("GET a"))
+        #expect(sent.count == 3)
+    }
+
+    @Test func aHeldWriteAcrossShardsOutlivesItsConnection() throws {
+        (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
+        for _ in 0..<2 { try client.send(lines("MSET a 1 b 1")) }
+        client.channel.close(promise: nil)
+        client.channel.embeddedEventLoop.run()
+        client.service.answer()
+        #expect(sent == ["write", "write"])
+    }
+
     @Test func eachReadGetsItsOwnAnswer() throws {
         try client.send(lines("SET a 1") + lines("GET a;STRLEN b", times: 5) + lines("SET a 2;GET a"))
         #expect(sent == ["write", "8 logged", "2 logged", "write", "1 logged"])

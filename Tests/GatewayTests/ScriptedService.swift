@@ -60,7 +60,11 @@ final class ScriptedService: CommandService {
         completion(administrationReply)
     }
 
-    func placement(of keys: [[UInt8]]) -> KeyPlacement { .oneShard }
+    /// Whether each first letter of a key has a shard of its own.
+    var hasShardForEachLetter = false
+    func placement(of keys: [[UInt8]]) -> KeyPlacement {
+        hasShardForEachLetter && Set(keys.map(\.first)).count > 1 ? .severalShards : .oneShard
+    }
     var knownLevel: UInt16 = .max
     func featureLevel(of key: [UInt8]?) -> UInt16 { knownLevel }
     var isWitness = false

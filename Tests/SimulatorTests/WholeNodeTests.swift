@@ -46,6 +46,14 @@ struct WholeNodeTests {
         #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
     }
 
+    @Test func pipelinesAcrossShardsKeepTheirOrderWithinEach() {
+        var options = wholeNodes(seed: 70_000, profile: .wan)
+        options.shardCount = 2
+        options.omissions.loadMilliseconds = 4_000
+        options.omissions.commands = SimulationOmissions.commandNames.filter { $0 != "order" }
+        #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
+    }
+
     /// Scripts, clients and the gateway's timers all run from the seed.
     @Test func oneSeedIsOneRun() {
         var options = wholeNodes(seed: 5, profile: .wan)

@@ -66,7 +66,7 @@ final class Coordinator {
     }
 
     private func start(_ batch: KeyLines.Batch) {
-        SpanningCommand(batch.command, self) { [self] reply in
+        SpanningCommand(batch.commands.batched, self) { [self] reply in
             // Those behind it would each wait for the same shard in turn.
             let isUnreachable: Bool =
                 if case .failed(.unavailable) = reply { true } else if case .failed(.indeterminate) = reply { true } else { false }
@@ -77,6 +77,7 @@ final class Coordinator {
 
 extension ServiceReply {
     static let belowLevel: ServiceReply = .failed(.below(.third))
+    static let behindSilentShard: ServiceReply = .failed(.unavailable("a shard of these keys does not answer: nothing happened"))
 
     /// Nothing has happened, and less at once may succeed.
     var isTooLarge: Bool {

@@ -6,52 +6,38 @@ import Rows
 import ShardState
 import Sharding
 
-/// Orders a coordinator's writes by their keys. So they keep the order of their pipelines, and do not conflict with each other. Those that have
-/// waited for the same keys go together, as one transaction.
+/// Orders a coordinator's writes by their keys, so that they do not conflict with each other. Those that have waited for the same keys go together,
+/// as one transaction.
 final class KeyLines {
     final class Write {
         let mutation: Mutation
         let keys: [Key]
         let arrivedAt: Instant
         let completion: (ServiceReply) -> Void
-        /// Nil if it has to go alone: it has conditions, or its answer may be too long. So does one that reads in one shard what it needs in
-        /// another. Its effects may be of any size, and a common run would report only the last change of each key. Neither holds for the pop
-        /// of one element.
+        /// Nil if it has to go alone.
         fileprivate var kind: Kind?
 
         init(_ mutation: Mutation, _ layout: ShardLayout, arrivedAt: Instant, completion: @escaping (ServiceReply) -> Void) {
             (self.mutation, self.arrivedAt, self.completion) = (mutation, arrivedAt, completion)
             var seen: Set<Key> = []
             keys = mutation.keys.all.filter { seen.insert($0).inserted }
-            let isPlain: Bool =
-                Command.mutation(mutation).asTransaction.map {
-                    $0.conditions.isEmpty && $0.commands.allSatisfy { $0.operation?.hasShortAnswer ?? false }
-                        && ShardParts($0, layout) != nil
-                }
-                ?? false
+            guard let batchKind = BatchKind.of(.mutation(mutation), layout) else { return }
             let needsRoom: Bool = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
-            let isPop: Bool = (Command.mutation(mutation).operation as? any PopOperation)?.mayAnswerManyElements == false
-            guard isPop || isPlain && !mutation.isFlush else { return }
-            kind = Kind(shards: Set(keys.map(layout.cluster.ordinal)), needsRoom: needsRoom, isPop: isPop)
+            kind = Kind(shards: Set(keys.map(layout.cluster.ordinal)), needsRoom: needsRoom, batchKind: batchKind)
         }
-
-        fileprivate var commands: [Command] { Command.mutation(mutation).asTransaction?.commands ?? [] }
     }
 
     /// Writes of one kind fail for the same reasons.
     fileprivate struct Kind: Equatable {
         let shards: Set<Int?>
         let needsRoom: Bool
-        let isPop: Bool
+        let batchKind: BatchKind
     }
 
     final class Batch {
         fileprivate var writes: [Write] = []
 
-        var command: Command {
-            .mutation(
-                writes.count == 1 ? writes[0].mutation : .transaction(Transaction(conditions: [], commands: writes.flatMap(\.commands))))
-        }
+        var commands: [Command] { writes.map { .mutation($0.mutation) } }
     }
 
     private static let batchBytesMax: Int = 64 << 10
@@ -85,8 +71,8 @@ final class KeyLines {
                 admit(next)
             }
         }
-        answer(batch, reply)
-        for write in refused { write.completion(.failed(.unavailable("a shard of these keys does not answer: nothing happened"))) }
+        for (write, own) in zip(batch.writes, batch.commands.replies(from: reply)) { write.completion(own) }
+        for write in refused { write.completion(.behindSilentShard) }
         startReady()
     }
 
@@ -95,19 +81,6 @@ final class KeyLines {
         for write in writes.reversed() {
             write.kind = nil
             for key in write.keys { lines[key, default: []].prepend(write) }
-        }
-    }
-
-    private func answer(_ batch: Batch, _ reply: ServiceReply) {
-        guard batch.writes.count > 1, case .outcome(.transaction(let all?)) = reply else {
-            for write in batch.writes { write.completion(reply) }
-            return
-        }
-        var rest: ArraySlice<Outcome> = all[...]
-        for write in batch.writes {
-            let own: [Outcome] = Array(rest.prefix(write.commands.count))
-            rest = rest.dropFirst(own.count)
-            write.completion(.outcome(Command.mutation(write.mutation).outcome(ofParts: own)))
         }
     }
 

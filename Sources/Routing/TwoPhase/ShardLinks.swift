@@ -25,6 +25,8 @@ final class ShardLinks {
     /// How long its last read has taken.
     func readTime(of shard: String) -> TimeSpan { links[shard]?.readTime ?? .zero }
 
+    func isSilent(_ shard: String) -> Bool { links[shard]?.silentSince.map { clock.now() - $0 > Self.silenceMax } ?? false }
+
     func write(_ command: TwoPhaseCommand, to shard: String, completion: @escaping (ServiceReply) -> Void) {
         send(.mutation(.twoPhase(command)), to: shard, completion: completion)
     }
@@ -41,10 +43,9 @@ final class ShardLinks {
 
     /// Calls `completion` with nil once the shards are known to take part in transactions, and to answer. With `asksAll`, each has to answer now.
     func check(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
-        let now: Instant = clock.now()
         let doubted: [String] = shards.filter { shard in
             let takesPart: Bool = links[shard]?.takesPart == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.third.rawValue
-            return asksAll || !takesPart || links[shard]?.silentSince.map { now - $0 > Self.silenceMax } ?? false
+            return asksAll || !takesPart || isSilent(shard)
         }
         gather(doubted.count) { index, done in
             read(PartRead(), at: doubted[index], completion: done)

@@ -46,7 +46,7 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types
+    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase) = (7, 9)
@@ -54,13 +54,14 @@ enum WorkloadKind: String, CaseIterable {
     private static let firstCrossingSeed: UInt64 = 30_000
     private static let firstAgeingSeed: UInt64 = 50_000
     private static let firstTypesSeed: UInt64 = 60_000
+    private static let firstOrderSeed: UInt64 = 70_000
 
     /// Each seed has a few workloads, so that they meet on the same keys and still leave the run short.
     static func drawn(for run: WholeNodeRun, _ random: inout SeededRandom) -> [NodeWorkload] {
         let weighted: [WorkloadKind] =
             [.appends, .jobs, .jobs, .spans, .spans, .tokens]
             + allCases.filter {
-                ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types].contains($0)
+                ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types, .order].contains($0)
             }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let seed: UInt64 = run.simulation.options.seed
@@ -71,6 +72,7 @@ enum WorkloadKind: String, CaseIterable {
             + (seed >= firstCrossingSeed && random.isTrue(perMille: 600) ? [.crossings] : [])
         if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }
         if seed >= firstTypesSeed, seed % 4 == 3 { kinds.append(.types) }
+        if seed >= firstOrderSeed, seed % 4 == 0 { kinds.append(.order) }
         let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
@@ -106,6 +108,7 @@ enum WorkloadKind: String, CaseIterable {
         case .priorities: PriorityWorkload(space, variant: variant)
         case .pairs: PairWorkload(space, variant: variant)
         case .types: WrongTypeWorkload(space, variant: variant)
+        case .order: OrderWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }
     }

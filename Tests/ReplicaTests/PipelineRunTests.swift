@@ -1,0 +1,109 @@
+import Commands
+import Paxos
+import Replica
+import Routing
+import Rows
+import ShardState
+import Sharding
+import Testing
+
+/// Four shards own the keys that begin with a, b, c and d. The test decides when they answer.
+private final class FourShards: SpanningPort, NodeDescriber {
+    private final class Shard: CommandExecutor {
+        let featureLevel = FeatureLevel.newest.rawValue
+        var pending: [(command: Command, completion: (ServiceReply) -> Void)] = []
+
+        func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+            pending.append((command, completion))
+        }
+        func reportChanges(_ isWanted: Bool) {}
+        func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+    }
+
+    private let shards = (0..<4).map { _ in Shard() }
+    private var router: Router?
+    private(set) var now = Instant.zero
+    private(set) var succeeded: [Int: Bool] = [:]
+    /// Its requests time out.
+    var lostShard: Int?
+    /// A prepare with this key is refused at once.
+    var refusedKey = ""
+
+    /// Returns what the shards are asked in each round trip, without decisions and the checks of reads.
+    func run(_ pipeline: String) throws -> [String] {
+        let described = try ["a", "b", "c", "d"].map {
+            ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $0 + "*"), preferredLeader: nil)
+        }
+        router = Router(
+            cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: shards,
+            describer: self, random: { 3 }, clock: RouterClock(now: { [unowned self] in now }, later: { _, _ in }))
+        router?.coordinate(with: self)
+        var commands: [PipelinedCommand] = []
+        for (index, line) in pipeline.split(separator: ";").enumerated() {
+            let command = try Command(request: line.split(separator: " ").map { Array($0.utf8) })
+            commands.append((command, { [self] in succeeded[index] = if case .outcome = $0 { true } else { false } }))
+        }
+        router?.execute(inOrder: commands)
+        return (0..<30).map { _ in roundTrip() }.filter { !$0.isEmpty }
+    }
+
+    private func roundTrip() -> String {
+        var asked: [String] = []
+        for (index, requests) in shards.map({ exchange(&$0.pending, with: []) }).enumerated() {
+            for (command, completion) in requests {
+                let (keys, outcome) = answer(command)
+                let names = keys.map { String(decoding: $0, as: UTF8.self) }
+                if !names.isEmpty { asked.append(names.joined(separator: "+")) }
+                if index == lostShard { now = now + .milliseconds(5_000) }
+                completion(index == lostShard || names.contains(refusedKey) ? .failed(.unavailable("refused")) : .outcome(outcome))
+            }
+        }
+        return asked.joined(separator: " ")
+    }
+
+    private func answer(_ command: Command) -> ([Key], Outcome) {
+        switch command {
+        case .mutation(.twoPhase(.prepare(let prepare))):
+            let parts = prepare.transaction.commands
+            return (parts.flatMap(\.usedKeys), .transaction([.integer(7)] + parts.map { _ in .integer(1) }))
+        case .query(.part(let read)):
+            let header: [Outcome] = [.integers([0, 0]), .integers(read.keys.map { _ in 1 }), .items([])]
+            return (
+                read.transaction.commands.flatMap(\.usedKeys), .transaction(header + read.transaction.commands.map { _ in .integer(1) })
+            )
+        case .query: return (command.usedKeys, .integer(1))
+        case .mutation: return ([], .done)
+        }
+    }
+
+    func run(_ command: Command, rows: any SpanningRows, completion: @escaping (SpanningResult?) -> Void) {}
+    func statusJSON(completion: @escaping (String) -> Void) {}
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
+}
+
+@Suite struct PipelineRunTests {
+    private let shards = FourShards()
+
+    @Test(arguments: [
+        ("DEL a1 b1;DEL a2 b2;DEL a3 b3", ["a1+a2+a3 b1+b2+b3"]),
+        ("DEL a1 b1;DEL c2 d2", ["a1 b1 c2 d2"]),
+        ("DEL a1 b1;DEL c2 d2;DEL b3 c3", ["a1 b1+b3 c2+c3 d2"]),
+        ("EXISTS a1 b1;EXISTS a2;EXISTS a3 b3;EXISTS c4;EXISTS a5;EXISTS a6", ["a1+a2+a3 c4", "b1+b3", "a5 a6"]),
+    ])
+    func neighboursGoTogetherOrWait(pipeline: String, expected: [String]) throws {
+        #expect(try shards.run(pipeline) == expected)
+        #expect(shards.succeeded.values.count { $0 } == pipeline.split(separator: ";").count)
+    }
+
+    @Test func aRefusalStaysWithItsCommand() throws {
+        shards.refusedKey = "b2"
+        _ = try shards.run("DEL a1 b1;DEL a2 b2;DEL a3 b3;DEL a4 b4")
+        #expect(shards.succeeded == [0: true, 1: false, 2: true, 3: true])
+    }
+
+    @Test func aLostShardCostsOneTimeoutAndLocksNothing() throws {
+        shards.lostShard = 3
+        #expect(try shards.run("DEL a1 b1;DEL a2 d2;DEL b3 d3;DEL a4 b4") == ["a1+a4 b1+b4"])
+        #expect(shards.succeeded == [0: true, 1: false, 2: false, 3: true] && shards.now == .zero + .milliseconds(5_000))
+    }
+}
