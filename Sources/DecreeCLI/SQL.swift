@@ -13,6 +13,9 @@ struct SQL: ParsableCommand {
     @Option(help: "Only this shard. It may be repeated, and stands before the directory.")
     var shard: [String] = []
 
+    @Flag(help: "Answer from the shards that the node has, although it lacks others. It stands before the directory.")
+    var partial: Bool = false
+
     @Flag(help: "Read the logs into writes, however long they are. It stands before the directory.")
     var writes: Bool = false
 
@@ -23,7 +26,7 @@ struct SQL: ParsableCommand {
     var arguments: [String] = []
 
     func run() throws {
-        var shell: SQLShell = try SQLShell(directory, only: shard)
+        var shell: SQLShell = try SQLShell(directory, only: shard, isPartial: partial)
         let code: Int32 = try shell.run(arguments, readsLogs: writes)
         if code != 0 { throw ExitCode(code) }
     }

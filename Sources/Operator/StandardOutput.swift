@@ -13,3 +13,6 @@ package enum StandardOutput {
 
 /// Prints one line at once, even if standard output is a pipe.
 package func printNow(_ line: String) { StandardOutput.put(PrintableText.line(line) + "\n") }
+
+/// For a command whose standard output is its result.
+func printWarning(_ line: String) { try? FileHandle.standardError.write(contentsOf: Data("decree: \(PrintableText.line(line))\n".utf8)) }

@@ -263,7 +263,7 @@ extension ClusterTests {
 }
 
 /// In seconds since 1970.
-private func followedUntil(_ directory: String) -> Double {
+func followedUntil(_ directory: String) -> Double {
     struct Manifest: Decodable { let until: Double }
     let files = ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).compactMap {
         FileManager.default.contents(atPath: "\(directory)/\($0)/follow.json")
@@ -289,6 +289,7 @@ extension Cluster {
             logText(of: nodes[0]).matches(of: /--before ((\w+):\d+)/).first { $0.2 == shard }?.1
         }
         expect(Deadline(30).wait { named() != nil }, "the flush of \(shard) is not logged")
+        expect(logText(of: nodes[0]).contains("if decree backup --follow has covered it"), "the line promises a restore without a follower")
         return String(named() ?? "")
     }
 

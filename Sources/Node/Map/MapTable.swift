@@ -4,6 +4,7 @@ import RESP
 import Replica
 import Rows
 import ShardState
+import Storage
 
 /// Reads and writes the rows of the map's group, from any node.
 struct MapTable: Sendable {
@@ -11,7 +12,7 @@ struct MapTable: Sendable {
 
     private static let (epochKey, changeKey) = ("epoch", "change")
     /// `ClusterRows` does not list it, so a change of the users is none of the map.
-    private static let usersKey: String = "users"
+    private static let usersKey: String = StoredUsers.key
     private static let backupKey: String = "backup"
     private static let interval = Duration.seconds(1)
     /// A node that has just started may be behind, and a new cluster has no map yet.

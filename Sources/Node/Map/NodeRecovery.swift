@@ -33,8 +33,6 @@ package struct NodeRecovery {
         let epoch: Int = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.epochsSkipped
         // The node's own file stays as it is, and names the nodes with which the cluster can grow again.
         try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows).write("\(work)/new")
-        let users: String = NodeUsers.path(directory)
-        guard link(users, NodeUsers.path("\(work)/new")) == 0 || errno == ENOENT else { throw OutputFile.failure("keep", users) }
         try Self.sync("\(work)/new/\(map)")
         try Self.move(work, to: "\(directory)/\(Self.decided)")
         return lines

@@ -54,7 +54,7 @@ package struct BalanceRun {
 
     /// Prints the advice, and returns the file's rows with it.
     private mutating func edited(_ file: ParsedFile) throws(ExitFailure) -> ClusterRows {
-        let status: ClusterStatus = ClusterStatus.gather(file.cluster, access)
+        let status: ClusterStatus = ClusterStatus.gather(file.cluster, access).withoutOtherNodes
         var rows: ClusterRows = file.rows
         for shard in Set(splitting).sorted() { try split(shard, of: file.cluster, in: &rows, status) }
         guard splitting.isEmpty else { return rows }

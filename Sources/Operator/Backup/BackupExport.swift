@@ -24,10 +24,16 @@ package struct BackupExport {
             throw .configuration("\(backup) is not there: name the directory or the file that decree backup has made")
         }
         guard isDirectory.boolValue else {
+            guard !BackupManifest.lacksItsLog(backup) else {
+                throw .configuration("\(backup) lacks the writes of its log: export what decree backup or decree restore --out has made")
+            }
+            BackupManifest.whole(ofFile: backup).map(printWarning)
             paths = [backup]
             return
         }
-        let shards: [BackupManifest.Shard] = try BackupManifest.read(backup).shards
+        let manifest: BackupManifest = try BackupManifest.read(backup)
+        let shards: [BackupManifest.Shard] = manifest.shards
+        manifest.warning.map(printWarning)
         for shard in shards { try RestorePlan.check("\(backup)/\(shard.file)", shard) }
         paths = shards.map { "\(backup)/\($0.file)" }
     }

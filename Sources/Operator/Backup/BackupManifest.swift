@@ -32,13 +32,33 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     package var shards: [Shard]
     /// The shards that had no majority, and whose last writes may be missing. Nil if there are none.
     package var incomplete: [String]?
+    /// The version of `users.json`. With 0 there is no such file. Nil if the users are unknown, as before release 0.4.0.
+    package var usersVersion: Int?
 
     private enum CodingKeys: String, CodingKey {
         case cluster, version, shards, incomplete
         case takenAt = "taken_at"
+        case usersVersion = "users_version"
     }
 
     var warning: String? { incomplete.map { "the backup may lack the last acknowledged writes: \(NameList.text($0)) had no leader" } }
+
+    /// Says of what a table's file is only a part. Nil for a backup in one file.
+    static func whole(ofFile path: String) -> String? {
+        let file: URL = URL(fileURLWithPath: path)
+        let folder: String = file.deletingLastPathComponent().path
+        if let shards = try? read(folder).shards, shards.count > 1, shards.contains(where: { $0.file == file.lastPathComponent }) {
+            return "\(path) has only one of the \(shards.count) shards of \(folder)"
+        }
+        return lacksItsLog(path) ? "\(path) lacks the writes that are still in its log" : nil
+    }
+
+    /// True for a table of a replica, a follower or an unfinished backup.
+    static func lacksItsLog(_ path: String) -> Bool {
+        let folder: String = URL(fileURLWithPath: path).deletingLastPathComponent().path
+        return path.hasSuffix(".part")
+            || [FollowManifest.name, "ledger.sqlite"].contains { FileManager.default.fileExists(atPath: "\(folder)/\($0)") }
+    }
 
     /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
     static func measure(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
@@ -62,7 +82,12 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     }
 
     /// It comes last: without it, a directory is no backup.
-    func write(in directory: String) throws(ExitFailure) { try OutputFile.write(JSONText.of(self) + "\n", to: "\(directory)/\(Self.name)") }
+    func write(in directory: String, users: SavedUsers?) throws(ExitFailure) {
+        var manifest: BackupManifest = self
+        manifest.usersVersion = users?.version
+        if let users, users.version > 0 { try users.write(in: directory) }
+        try OutputFile.write(JSONText.of(manifest) + "\n", to: "\(directory)/\(Self.name)")
+    }
 
     static func read(_ directory: String) throws(ExitFailure) -> BackupManifest {
         let path = "\(directory)/\(name)"

@@ -9,6 +9,8 @@ import Storage
 
 /// `decree backup`: makes a plain SQLite file of each shard, and saves the cluster file. The nodes keep serving.
 package struct ClusterBackup {
+    private typealias Copies = (shards: [ShardCopies.Copy], users: SavedUsers?)
+
     private let access: NodeAccess
     private let out: String
     private let needsLeaders: Bool
@@ -59,7 +61,8 @@ package struct ClusterBackup {
     private func fillDirectory(_ status: ClusterStatus) throws {
         let takenAt: String = Date().formatted(.iso8601)
         let clusterFile: Result<ParsedFile, QueryError> = try SavedClusterFile.fetch(status, source)
-        let shards: [BackupManifest.Shard] = try copy(status, in: out) { [out] in "\(out)/\($0).sqlite" }.map {
+        let (copies, users): Copies = try copy(status, in: out) { [out] in "\(out)/\($0).sqlite" }
+        let shards: [BackupManifest.Shard] = try copies.map {
             try BackupManifest.shard($0.shard.name, keys: $0.shard.keys, slot: $0.slot, cut: $0.cut, in: out)
         }
         switch clusterFile {
@@ -70,13 +73,16 @@ package struct ClusterBackup {
         try BackupManifest(
             cluster: status.cluster, takenAt: takenAt, version: Version.text, shards: shards,
             incomplete: incomplete.isEmpty ? nil : incomplete
-        ).write(in: out)
+        ).write(in: out, users: users)
     }
 
     /// The files get their names once all of them are finished.
-    private func copy(_ status: ClusterStatus, in directory: String, to path: @escaping (String) -> String) throws -> [ShardCopies.Copy] {
+    private func copy(_ status: ClusterStatus, in directory: String, to path: @escaping (String) -> String) throws -> Copies {
         let shards: ShardCopies = ShardCopies(source, status, endpoint: access.endpoint, medium: medium) { path($0) + ".part" }
         let copies: [ShardCopies.Copy] = try shards.take(needsLeaders: needsLeaders)
+        defer { for name in status.shardNames { try? medium.fileSystem.delete(path(name) + ".part") } }
+        let users: SavedUsers? = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
+        if out.hasSuffix(".sqlite") { try failing { try users?.write(intoFile: out + ".part") } }
         do throws(StorageError) {
             for name in status.shardNames {
                 try medium.fileSystem.sync(path(name) + ".part")
@@ -84,6 +90,17 @@ package struct ClusterBackup {
             }
             try medium.fileSystem.syncDirectory(directory)
         } catch { throw ExitFailure(error) }
-        return copies
+        return (copies, users)
+    }
+
+    private func fetchUsers(scratchPath: String) throws -> SavedUsers? {
+        var download: UsersDownload = UsersDownload(source, scratchPath: scratchPath)
+        var reason: String = "the cluster has no map yet"
+        do { try download.catchUp(with: try source.status()) } catch let error as ExitFailure where error.isUnavailable {
+            guard !needsLeaders else { throw ExitFailure.unavailable("\(error); --without-majority saves the keys without the users") }
+            reason = "\(error)"
+        }
+        if download.users == nil { printNow("the backup gets no users of ACL SETUSER: \(reason)") }
+        return download.users
     }
 }

@@ -1,3 +1,4 @@
+import ClusterFile
 import Foundation
 import Node
 import Paxos
@@ -12,6 +13,8 @@ final class ConnectedNodes: BackupSource {
     /// A node that hangs would cost a timeout for each shard.
     private static let silenceMilliseconds: Int64 = 10_000
 
+    /// The address that the operator has named.
+    private let endpoint: String
     /// Its endpoint is the node that has given the last status.
     private var access: NodeAccess
     /// The nodes that have let a request time out, and when.
@@ -21,11 +24,15 @@ final class ConnectedNodes: BackupSource {
 
     /// The nodes of the last status, for when the endpoint fails.
     private var others: [String] = []
+    /// The addresses at which the cluster has been found. A restored cluster is followed only from these.
+    private var confirmed: Set<String>
+    /// The cluster of the last status. Each new connection has to lead there.
+    private var identity: ClusterIdentity?
 
     /// How far the nodes' clocks are ahead of this machine's.
     private var clockOffset: Int64 = 0
 
-    init(_ access: NodeAccess) { self.access = access }
+    init(_ access: NodeAccess) { (self.access, endpoint, confirmed) = (access, access.endpoint, [access.endpoint]) }
 
     var milliseconds: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
 
@@ -46,16 +53,28 @@ final class ConnectedNodes: BackupSource {
     func status() throws -> ClusterStatus {
         let asked: Int64 = Self.ownClock
         let status: ClusterStatus
-        do { status = try ClusterStatus.gather(from: access) } catch {
-            let answers: some Sequence<(String, ClusterStatus)> = others.lazy.compactMap { [access] node in
-                (try? ClusterStatus.gather(from: access.at(node))).map { (node, $0) }
+        do { status = try gather(from: access.endpoint) } catch {
+            var found: (node: String, status: ClusterStatus)?
+            for node in [endpoint] + others.filter({ $0 != endpoint }) where found == nil && node != access.endpoint {
+                found = (try? gather(from: node)).map { (node, $0) }
             }
-            guard let (node, found) = answers.first(where: { _ in true }) else { throw error }
-            (access, status) = (access.at(node), found)
+            guard let found else { throw error }
+            (access, status) = (access.at(found.node), found.status)
         }
-        try status.requireOneHistory()
+        try status.withMap.requireOneHistory()
+        identity = ClusterIdentity(status)
+        confirmed.formUnion(status.nodes.filter { $0.status != nil }.map(\.client))
         takeClocks(of: status, asked: asked)
         others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
+        return status
+    }
+
+    private func gather(from node: String) throws(ExitFailure) -> ClusterStatus {
+        let status: ClusterStatus = try ClusterStatus.gather(from: access.at(node))
+        guard let identity else { return status }
+        guard identity.name == status.cluster, confirmed.contains(node) || identity.fits(ClusterIdentity(status)) else {
+            throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")
+        }
         return status
     }
 
@@ -76,6 +95,7 @@ final class ConnectedNodes: BackupSource {
         let (kept, began): (NodeClient?, Int64) = (idle[node]?.popLast(), milliseconds)
         do {
             let client: NodeClient = try kept ?? NodeClient(Address(client: node), access, replyBytesMax: Self.replyBytesMax)
+            if kept == nil { try identity?.check(client, seconds: min(seconds, 10)) }
             try client.request(["DECREE"] + words, timeoutSeconds: min(seconds, 30))
             let result: Result<Reply, QueryError> = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
             if case .failure(let error) = result, !error.isAnswer { throw error }

@@ -18,6 +18,10 @@ package final class ContinuousBackup {
     private var notedAt: UInt64 = 0
     /// No other generation begins before this, unless the current one ends.
     private var retriesAt: UInt64 = 0
+    /// Generations that stand in for no older one.
+    private var damaged: Set<String> = []
+    /// Generations of which a line has said that they stay.
+    private var announced: Set<String> = []
 
     private static let notingMilliseconds: UInt64 = 10_000
     private static let retryMilliseconds: UInt64 = 600_000
@@ -63,6 +67,7 @@ package final class ContinuousBackup {
             throw ExitFailure.configuration(
                 "\(out) follows cluster \(manifest.cluster), and this is \(status.cluster): name another directory")
         }
+        guard manifest.isAbandoned != true else { return }
         current = follower(manifest, in: directory, status)
         guard !endIfDamaged() else { return }
         printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
@@ -72,7 +77,8 @@ package final class ContinuousBackup {
         do {
             try advance()
             if let current {
-                let due: UInt64 = max(current.manifest.since + keptMilliseconds, retriesAt)
+                // A generation of release 0.3.0 can't be copied safely while it grows.
+                let due: UInt64 = max(current.manifest.roundBytes == nil ? 0 : current.manifest.since + keptMilliseconds, retriesAt)
                 if source.wallMilliseconds >= due, progress == .current { try rollOver() }
             } else {
                 try beginGeneration()
@@ -106,6 +112,7 @@ package final class ContinuousBackup {
     private func endIfDamaged() -> Bool {
         guard let follower = current, let damage = follower.damage() else { return false }
         printNow("\(follower.directory) can't be restored, and another generation begins: \(damage)")
+        damaged.insert(follower.directory)
         current = nil
         return true
     }
@@ -152,7 +159,9 @@ package final class ContinuousBackup {
 
     private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
         var known: (state: [String], cluster: ClusterDescription)?
-        return LogFollower(manifest, in: directory, source, status, medium: .operatingSystem()) { [source] status, followed in
+        var text: String?
+        let follower: LogFollower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem()) {
+            [source] status, followed in
             let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
             if let known, known.state == state { return known.cluster }
             switch try SavedClusterFile.fetch(status, source) {
@@ -160,20 +169,46 @@ package final class ContinuousBackup {
                 guard file.cluster.hasLines(of: followed) else { return file.cluster }
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
                 known = (state, file.cluster)
+                text = SavedClusterFile.text(of: file)
                 return file.cluster
             case .failure(let error):
                 guard error.description.hasPrefix("NOPERM") else { return nil }
                 throw ExitFailure.configuration("\(error); --follow needs a user with +decree|config")
             }
         }
+        var download: UsersDownload = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
+        follower.complete = { manifest, status in
+            manifest.clusterFile = text
+            do { try download.catchUp(with: status) } catch let error as ExitFailure where error.isUnavailable {
+                return "goes on without the last changes of users: \(error)"
+            }
+            guard let users = download.users, users.version > manifest.usersVersion ?? -1 else { return nil }
+            try users.write(in: directory)
+            manifest.usersVersion = users.version
+            return nil
+        }
+        return follower
     }
 
-    /// Also deletes those that were never finished. The newest one stays, however old it is.
+    /// A generation has the newest state until one that continues it begins, and it stays for `--keep` from then on. Generations that were
+    /// never finished go too.
     private func deleteOldGenerations() throws {
         let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out)
-        let kept: [String] =
-            all.filter { $0.manifest.until + keptMilliseconds >= source.wallMilliseconds }.map(\.directory) + all.suffix(1).map(\.directory)
-        for path in names.filter(Self.isGeneration).map({ "\(out)/\($0)" }) where !kept.contains(path) {
+        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        for path in names.filter(Self.isGeneration).sorted().map({ "\(out)/\($0)" }) where path != current?.directory {
+            if let index = all.firstIndex(where: { $0.directory == path }) {
+                let own: FollowManifest = all[index].manifest
+                let later: [FollowManifest] = all[(index + 1)...].filter {
+                    !damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
+                }.map(\.manifest)
+                guard let next = later.first(where: { $0.continues(own) }) else {
+                    if let current, current.manifest.since < current.manifest.until, announced.insert(path).inserted {
+                        printNow("\(path) stays beyond --keep: no generation continues it, so it may be the only copy of its keys")
+                    }
+                    continue
+                }
+                guard max(own.until, next.since) + keptMilliseconds < source.wallMilliseconds else { continue }
+            }
             if unlink("\(path)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
             try? FileManager.default.removeItem(atPath: path)
         }

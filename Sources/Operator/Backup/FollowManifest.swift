@@ -14,7 +14,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         package var slot: UInt64 = 0
         var bytes: UInt64?
         var hash: String?
-        /// `NAME.log.sqlite` counts up to here.
+        /// The log counts up to here.
         package var end: UInt64 = 0
     }
 
@@ -28,13 +28,39 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     package var shards: [Shard] = []
     /// The removed shards of which nothing is missing.
     var removed: [String] = []
+    /// `rounds.jsonl` counts up to here. Nil in a generation of release 0.3.0, whose logs are SQLite files.
+    var roundBytes: UInt64?
+    /// The text of `cluster.yaml`. In a copy of the directory that file may be older, and lack a split or a merge.
+    var clusterFile: String?
+    /// The version of `users.json`. Nil if the users are unknown.
+    var usersVersion: Int?
+    /// True if the cluster has gone on from older files, without the last writes of this generation.
+    var isAbandoned: Bool?
+
+    var ends: [String: UInt64] { Dictionary(shards.map { ($0.name, $0.end) }) { $1 } }
 
     static func tablePath(of shard: String, in directory: String) -> String { "\(directory)/\(shard).sqlite" }
 
-    static func log(of shard: Shard, in directory: String, _ medium: StorageMedium) -> BackupLog {
-        BackupLog(
-            path: "\(directory)/\(shard.name).log.sqlite", after: Slot(shard.slot), through: Slot(shard.end), isDurable: true,
-            medium: medium)
+    func log(of shard: Shard, in directory: String, _ medium: StorageMedium) -> BackupLog {
+        let (prefix, start, end): (String, Slot, Slot) = ("\(directory)/\(shard.name)", Slot(shard.slot), Slot(shard.end))
+        guard roundBytes == nil else { return BackupLog(segments: prefix, after: start, through: end, medium: medium) }
+        return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, medium: medium)
+    }
+
+    /// Says which snapshot is gone, or has another size.
+    func missingSnapshot(in directory: String, _ fileSystem: any StorageFileSystem) -> String? {
+        shards.first { $0.slot > 0 && (try? fileSystem.byteCount(of: Self.tablePath(of: $0.name, in: directory))) != $0.bytes }.map {
+            "\(Self.tablePath(of: $0.name, in: directory)) is gone, or has another size"
+        }
+    }
+
+    /// Whether this has a later state of the same groups. A cluster that was restored, or has begun again empty, has others.
+    func continues(_ former: FollowManifest) -> Bool {
+        let begun: [Shard] = former.shards.filter { $0.genesis != nil }
+        let kept: [Shard] = begun.filter { !removed.contains($0.name) }
+        // A new cluster's file may name the same removed shards, so some group has to be in both.
+        return former.isAbandoned != true && begun.contains { old in shards.contains { $0.genesis == old.genesis } }
+            && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
     }
 
     /// The finished generations in the directory of a follower, oldest first.
@@ -44,6 +70,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             guard FileManager.default.fileExists(atPath: "\(path)/\(name)") else { continue }
             guard let data = FileManager.default.contents(atPath: "\(path)/\(name)"),
                 let manifest = try? JSONDecoder().decode(FollowManifest.self, from: data), manifest.since <= manifest.until,
+                manifest.until < Int64.max, manifest.roundBytes ?? 0 < Int64.max,
                 manifest.shards.allSatisfy({ !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max })
             else { throw .configuration("\(path)/\(name) is no description that this decree can read: move that directory away") }
             all.append((path, manifest))

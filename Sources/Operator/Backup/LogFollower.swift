@@ -26,6 +26,12 @@ package final class LogFollower {
     /// As of the last round. It is on disk once `since` is set.
     package private(set) var manifest: FollowManifest
     package private(set) var status: ClusterStatus
+    /// Adds what is in no shard's log to the manifest of a round. Returns why it can't for now.
+    var complete: (inout FollowManifest, ClusterStatus) throws -> String? = { _, _ in nil }
+    /// The manifest on disk.
+    package private(set) var written: FollowManifest?
+    /// The last result of `complete`, so that the same line does not come each second.
+    private var reported: String?
     private let source: any BackupSource
     private let medium: StorageMedium
     private let describe: Describe
@@ -36,7 +42,8 @@ package final class LogFollower {
         _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus, medium: StorageMedium,
         describe: @escaping Describe
     ) {
-        self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text)
+        self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text, roundBytes: 0)
+        written = manifest
         (self.directory, self.source, self.status, self.medium, self.describe) = (directory, source, status, medium, describe)
         for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
     }
@@ -84,15 +91,10 @@ package final class LogFollower {
 
     /// Why no restore could use the files, as far as their sizes and ends show.
     func damage() -> String? {
+        if let missing = manifest.missingSnapshot(in: directory, medium.fileSystem) { return missing }
         for shard in manifest.shards {
-            let (table, log): (String, BackupLog) = (
-                FollowManifest.tablePath(of: shard.name, in: directory), FollowManifest.log(of: shard, in: directory, medium)
-            )
             do throws(StorageError) {
-                if shard.slot > 0, try medium.fileSystem.byteCount(of: table).map({ UInt64($0) }) != shard.bytes {
-                    return "\(table) is gone, or has another size"
-                }
-                for slot in [log.start.next, log.last] { _ = try log.entry(at: slot) }
+                try (logs[shard.name]?.log ?? manifest.log(of: shard, in: directory, medium)).checkEnds()
             } catch {
                 if error.kind != .busy { return "\(error)" }
             }
@@ -103,7 +105,7 @@ package final class LogFollower {
     private func follow(_ shard: FollowManifest.Shard, at node: String?) {
         let hosts: [String] = status.hosts(of: shard.name)
         logs[shard.name] = LogDownload(
-            shard.name, into: FollowManifest.log(of: shard, in: directory, medium),
+            shard.name, into: manifest.log(of: shard, in: directory, medium),
             from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
     }
 
@@ -124,6 +126,11 @@ package final class LogFollower {
         for shard in manifest.shards where status.geneses(of: shard.name).contains(where: { $0 != shard.genesis ?? $0 }) {
             return .broken("\(shard.name) has been restored or recovered")
         }
+        if let shard = written?.shards.first(where: { status.hasLost(slot: $0.end, of: $0.name) }) {
+            written?.isAbandoned = true
+            try written?.write(in: directory, medium.fileSystem)
+            return .broken("\(shard.name) runs from older files, without slot \(shard.end)")
+        }
         let followed: [String] = manifest.shards.map(\.name)
         guard let cluster = try describe(status, followed) else { return .waiting("no node gives the cluster file") }
         guard cluster.hasLines(of: followed) else { return .broken("the cluster has been restored into other shards") }
@@ -140,18 +147,29 @@ package final class LogFollower {
             manifest.shards[index].genesis = genesis
             try count(log, at: index)
         }
+        let obstacle: String? = try complete(&manifest, status)
         if progress == .current {
             if manifest.since == 0 { manifest.since = began }
             manifest.until = max(began, manifest.since)
         }
-        if manifest.since > 0 { try manifest.write(in: directory, medium.fileSystem) }
+        if manifest.since > 0 { try save() }
+        if let obstacle, obstacle != reported { source.report(obstacle) }
+        reported = obstacle
         return progress
+    }
+
+    private func save() throws {
+        if let offset = manifest.roundBytes, manifest != written {
+            manifest.roundBytes = try FollowedRound(from: written, to: manifest).write(in: directory, at: offset, medium.fileSystem)
+        }
+        try manifest.write(in: directory, medium.fileSystem)
+        written = manifest
     }
 
     /// Lets the entries count that have been fetched since the last round.
     private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
         let first: Slot = Slot(manifest.shards[index].end).next
-        if first <= log.last, try log.entry(at: log.last)?.stamp.rawValue ?? 0 > source.wallMilliseconds + Self.skewMillisecondsMax {
+        if first <= log.last, log.lastStamp.rawValue > source.wallMilliseconds + Self.skewMillisecondsMax {
             try log.add(EntryTimes.Correction(slots: first...log.last, time: manifest.until))
         }
         manifest.shards[index].end = log.last.rawValue
@@ -189,6 +207,12 @@ package final class LogFollower {
 
 extension ClusterStatus {
     fileprivate func geneses(of shard: String) -> [String] { replicas(of: shard).compactMap(\.replica.genesis) }
+
+    /// A majority keeps a chosen slot, unless the nodes have got older copies of their directories.
+    fileprivate func hasLost(slot: UInt64, of shard: String) -> Bool {
+        guard let leader = leader(of: shard), let own = replica(of: shard, on: leader), own.voters.allSatisfy(answers) else { return false }
+        return replicas(of: shard).allSatisfy { max($0.replica.lastSlot, $0.replica.chosenUpTo) < slot }
+    }
 
     /// A replica that has not bootstrapped votes for nothing.
     func hasNotBegun(_ shard: String) -> Bool {

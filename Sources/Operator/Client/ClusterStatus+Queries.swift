@@ -26,11 +26,17 @@ extension ClusterStatus {
             }
             return Answer(name: member.name, datacenter: member.datacenter, client: member.client, result)
         }
-        return ClusterStatus(cluster: first.cluster, nodes: answers)
+        var all: ClusterStatus = ClusterStatus(cluster: first.cluster, nodes: answers).withoutOtherNodes
+        guard let own = answers.firstIndex(where: { $0.name == first.node && $0.client != address.description }) else { return all }
+        // The endpoint may be a load balancer. So among several nodes the advertised address is better, if it leads to the same one.
+        let reachesOthers: Bool = all.nodes.count { $0.status != nil } > 1
+        let direct: StatusDocument? = reachesOthers ? try? status(of: Address(client: answers[own].client), access) : nil
+        if direct?.isOfSameProcess(as: first) != true { all.nodes[own].client = address.description }
+        return all
     }
 
     package static func gather(configurationPath: String, _ access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
-        let status: ClusterStatus = gather(try ClusterFile.cluster(at: configurationPath), access)
+        let status: ClusterStatus = gather(try ClusterFile.cluster(at: configurationPath), access).withoutOtherNodes
         guard status.nodes.allSatisfy({ $0.status == nil }) else { return status }
         throw .unavailable("no node of \(configurationPath) answers: \(status.nodes.first?.error ?? "")")
     }
@@ -53,11 +59,7 @@ extension ClusterStatus {
 
     /// The report of the one node at `address`.
     static func status(of address: Address, _ access: NodeAccess) throws(QueryError) -> StatusDocument {
-        let client = try NodeClient(address, access)
-        guard case .bulk(let bytes) = try client.ask(["DECREE", "STATUS"]),
-            let status = try? JSONDecoder().decode(StatusDocument.self, from: Data(bytes))
-        else { throw QueryError("\(address) does not answer as a Decree node of this version does") }
-        return status
+        try NodeClient(address, access).status(seconds: 1)
     }
 
     /// Otherwise a command would work on either cluster, as it happens.
@@ -75,5 +77,14 @@ extension ClusterStatus {
         guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }
         let client = try NodeClient(Address(client: answer.client), access)
         return try client.ask(["DECREE"] + arguments, timeoutSeconds: seconds)
+    }
+}
+
+extension NodeClient {
+    func status(seconds: Int) throws(QueryError) -> StatusDocument {
+        guard case .bulk(let bytes) = try ask(["DECREE", "STATUS"], timeoutSeconds: seconds),
+            let status = try? JSONDecoder().decode(StatusDocument.self, from: Data(bytes))
+        else { throw QueryError("\(address) does not answer as a Decree node of this version does") }
+        return status
     }
 }

@@ -50,7 +50,7 @@ package struct NodeAccess: Hashable, Sendable {
 
 /// A blocking connection to a node's client port, or to another server that speaks RESP. Each reply has a timeout and a limit on its size.
 final class NodeClient: Sendable {
-    private let address: Address
+    let address: Address
     private let channel: any Channel
     private let inbox: Inbox
     private let reader: Mutex<ReplyReader>

@@ -1,4 +1,5 @@
 import Commands
+import Foundation
 import Paxos
 import Rows
 import ShardState
@@ -12,11 +13,23 @@ struct LoggedWrites {
 
     private static let (wordBytesMax, wordsMax, commandBytesMax): (Int, Int, Int) = (1_000, 200, 4_000)
 
-    static func add(of replica: StoredReplica, to file: WritesFile) throws(StorageError) {
+    /// The log counts up to `end`.
+    static func add(of replica: StoredReplica, through end: Slot, to file: WritesFile) throws(StorageError) {
         var writes: LoggedWrites = LoggedWrites(names: try replica.nodeNames())
+        var (next, missing): (Slot?, Slot?) = (nil, nil)
         try replica.forEachPage { (entries) throws(StorageError) in
-            try file.add(entries.filter { $0.slot <= replica.chosenUpTo }.flatMap { writes.rows(of: $0) }, of: replica.owner.shardName)
+            let chosen: [SlottedEntry] = entries.filter { $0.slot <= end }
+            for row in chosen {
+                if let next, next < row.slot { missing = next }
+                next = row.slot.next
+            }
+            try file.add(chosen.flatMap { writes.rows(of: $0) }, of: replica.owner.shardName)
         }
+        // A running node may have compacted its log meanwhile.
+        let directory: String = (replica.ledgerPath as NSString).deletingLastPathComponent
+        guard let missing, missing <= replica.chosenUpTo, try ReplicaInspection(directory: directory, entriesMax: 0).compactedUpTo < missing
+        else { return }
+        throw StorageError(.damaged, "\(replica.ledgerPath) lacks slot \(missing), so writes would have a gap: ask another node")
     }
 
     private mutating func rows(of entry: SlottedEntry) -> [WritesFile.Row] {

@@ -1,18 +1,14 @@
 package import ClusterFile
 import Foundation
 import Node
+import Paxos
 import ShardState
 import Sharding
 import Storage
 
 /// `decree sql`: runs the `sqlite3` shell, read-only, with views over all shards of a node or a backup.
 package struct SQLShell {
-    private struct Shard {
-        let name: String
-        var path: String
-        /// Nil in a backup.
-        let replica: StoredReplica?
-    }
+    private typealias Shard = SQLSource.Shard
 
     private static let views: [String] = [
         "keys", "strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields",
@@ -23,11 +19,18 @@ package struct SQLShell {
     /// Reading so much of the logs takes about a second.
     private static let unaskedLedgerBytesMax: UInt64 = 32 << 20
 
+    /// Under load a node writes its tables every 5 s.
+    private static let tableWait: Duration = .seconds(10)
+
+    private let source: SQLSource
+    private let needsAllKeys: Bool
     private var shards: [Shard]
 
-    /// With `only`, the other shards are left out.
-    package init(_ path: String, only: [String]) throws(ExitFailure) {
-        let all: [Shard] = try failing { try Self.shards(at: path) }
+    /// With `only`, the other shards are left out. With `isPartial`, a node may lack some.
+    package init(_ path: String, only: [String], isPartial: Bool) throws(ExitFailure) {
+        source = try failing { try SQLSource(path) }
+        needsAllKeys = only.isEmpty && !isPartial
+        let all: [Shard] = source.shards
         if let unknown = only.first(where: { name in !all.contains { $0.name == name } }) {
             throw .usage("\(path) has no table of '\(unknown)': it has \(NameList.text(all.map(\.name)))")
         }
@@ -35,25 +38,6 @@ package struct SQLShell {
         guard !shards.isEmpty else {
             throw .configuration("\(path) has no table with keys: it is a witness, or has not joined its groups yet")
         }
-    }
-
-    private static func shards(at path: String) throws -> [Shard] {
-        var isDirectory: ObjCBool = false
-        guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
-            throw ExitFailure.configuration("\(path) is not there: name the directory of a node, or a backup")
-        }
-        guard isDirectory.boolValue else { return [Shard(name: try BackupFile(path: path).shardName, path: path, replica: nil)] }
-        if FileManager.default.fileExists(atPath: "\(path)/\(BackupManifest.name)") {
-            return try BackupManifest.read(path).shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
-        }
-        guard try FollowManifest.all(in: path).isEmpty else {
-            throw ExitFailure.configuration(
-                "\(path) has many instants: first make a backup of one, with decree restore --until TIME --out DIR")
-        }
-        let replicas: [StoredReplica] = try (ReplicaPaths.isReplica(path) ? [path] : ReplicaPaths.all(in: path)).map {
-            try StoredReplica(directory: $0)
-        }
-        return replicas.filter(\.hasKeys).map { Shard(name: $0.owner.shardName, path: $0.tablePath, replica: $0) }
     }
 
     /// Returns the shell's exit code. `arguments` are its options and queries. With `readsLogs`, `writes` is made however long that takes.
@@ -73,19 +57,34 @@ package struct SQLShell {
             // A query gets this name in its error.
             let hint: [String] =
                 hasWrites ? [] : ["CREATE TEMP VIEW writes AS SELECT * FROM \"the logs are long: run decree sql --writes\""]
-            for (index, shard) in shards.enumerated() {
-                if let replica = shard.replica, hasWrites { try LoggedWrites.add(of: replica, to: writes) }
-                guard try !WritesFile.isCurrent(table: shard.path) else { continue }
-                shards[index].path = "\(scratch)/\(index)"
-                try BackupTable(path: shards[index].path, medium: .operatingSystem()).copy(from: shard.path)
-            }
+            try bringUpToDate(in: scratch)
             let filters: [String] = try filters()
+            for shard in shards where hasWrites {
+                guard let replica = shard.replica else { continue }
+                try LoggedWrites.add(of: replica, through: try TableProgress(path: shard.path).appliedUpTo, to: writes)
+            }
             let script: [String] =
                 shards.count <= Self.attachedMax
                 ? attaching(filters) : copying(Self.views.filter { !isKnown || words.contains($0) }, filters)
-            try OutputFile.write((script + hint + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined(), to: "\(scratch)/views")
+            let statements: String = (script + hint + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
+            // After an error the shell would go on, and answer from the shards that it has got so far.
+            let ending: String = arguments.contains { ["-bail", "--bail"].contains($0) } ? "" : ".bail off\n"
+            try OutputFile.write(".bail on\n.timeout 5000\n" + statements + ending, to: "\(scratch)/views")
         }
         return try Self.spawn(["sqlite3", "-cmd", ".read '\(scratch)/views'", "\(scratch)/writes"] + arguments)
+    }
+
+    /// Replaces a table with a copy if it stays behind its log, or lacks the views of this release.
+    private mutating func bringUpToDate(in scratch: String) throws {
+        let tables: [CurrentTable?] = try shards.map { shard in try shard.replica.map { try CurrentTable($0) } }
+        let deadline: ContinuousClock.Instant = .now + (source.isRunning ? Self.tableWait : .zero)
+        for (index, table) in tables.enumerated() {
+            let copy: String = "\(scratch)/\(index)"
+            if let table { shards[index].path = try table.path(by: deadline, scratchPath: copy) }
+            guard try !WritesFile.isCurrent(table: shards[index].path) else { continue }
+            try BackupTable(path: copy, medium: .operatingSystem()).copy(from: shards[index].path)
+            shards[index].path = copy
+        }
     }
 
     private func attaching(_ filters: [String]) -> [String] {
@@ -125,9 +124,14 @@ package struct SQLShell {
     private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }
 
     /// While keys move, two tables have their rows.
-    private func filters() throws(StorageError) -> [String] {
+    private func filters() throws -> [String] {
         var transfers: [String: KeyTransfers] = [:]
         for shard in shards { transfers[shard.name] = try StoredKeys(backup: shard.path).transfers }
+        if needsAllKeys, case let lacking = source.lacking(transfers), !lacking.isEmpty {
+            throw ExitFailure.configuration(
+                "this node lacks the keys of \(NameList.text(lacking)): ask a backup, or add --partial or --shard NAME before the directory"
+            )
+        }
         let holders: KeyHolders = KeyHolders(transfers)
         return shards.map { Self.filter(transfers[$0.name] ?? KeyTransfers(), holding: holders.ranges[$0.name] ?? []) }
     }

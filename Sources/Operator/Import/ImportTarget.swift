@@ -14,6 +14,7 @@ final class ImportTarget {
 
     private(set) var cluster: ClusterDescription
     private let access: NodeAccess
+    private let identity: ClusterIdentity
     private let waitSeconds: Int
     private var address: Address
     private var clients: [NodeClient] = []
@@ -22,7 +23,11 @@ final class ImportTarget {
     init(_ access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
         (self.access, self.waitSeconds) = (access, waitSeconds)
         do { address = try Address(text: access.endpoint) } catch { throw .usage("--endpoint: \(error)") }
-        do { cluster = try Self.cluster(try NodeClient(address, access)) } catch {
+        do {
+            let client: NodeClient = try NodeClient(address, access)
+            cluster = try Self.cluster(client)
+            identity = ClusterIdentity(try client.status(seconds: 10))
+        } catch {
             throw error as? ExitFailure ?? .unavailable("\(error); name a node of Decree with --endpoint HOST:PORT")
         }
     }
@@ -48,7 +53,7 @@ final class ImportTarget {
     func client(_ index: Int) throws(QueryError) -> NodeClient {
         while clients.count <= index {
             let client: NodeClient = try NodeClient(address, access, replyBytesMax: 256 << 20)
-            _ = try client.ask(["PING"], timeoutSeconds: 10)
+            try identity.check(client, seconds: 10)
             clients.append(client)
         }
         return clients[index]

@@ -7,13 +7,44 @@ package import Storage
 package struct FollowedGeneration {
     let directory: String
     let manifest: FollowManifest
+    /// What the operator has to know of the choice of this generation.
+    private(set) var notes: [String] = []
 
     package init(_ manifest: FollowManifest, in directory: String) { (self.manifest, self.directory) = (manifest, directory) }
 
     /// The newest one in the follower's directory that reaches the point. Nil if that is no such directory.
     static func find(_ point: RestorePoint, in path: String) throws -> FollowedGeneration? {
-        let all: [FollowedGeneration] = try FollowManifest.all(in: path).map { FollowedGeneration($1, in: $0) }
-        guard !all.isEmpty else { return nil }
+        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: path)
+        guard !listed.isEmpty else { return nil }
+        var all: [FollowedGeneration] = []
+        var notes: [String] = []
+        for (directory, manifest) in listed.reversed() {
+            if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
+            let copy: GenerationCopy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem())
+            if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
+            guard let shortfall = copy.shortfall else { continue }
+            let time: String? = copy.manifest.map { TimeText.of($0.until) }
+            guard !copy.isDamaged || point != .end else {
+                throw ExitFailure.inputOutput("\(shortfall); --until \(time ?? "with an instant of an earlier generation") does without it")
+            }
+            let reach: String = time.map { "is whole only up to \($0), not \(TimeText.of(manifest.until))" } ?? "has no whole instant"
+            notes.append("\(directory) \(reach): \(shortfall)")
+        }
+        guard let newest = all.max(by: { $0.manifest.until < $1.manifest.until }) else {
+            throw ExitFailure.inputOutput("\(notes[0]); if this is a copy, copy the follower's directory again")
+        }
+        var found: FollowedGeneration = point == .end ? newest : try choose(point, among: all, in: path)
+        for (former, next) in zip(listed, listed.dropFirst()) where point == .end && former.manifest.since < found.manifest.since {
+            guard next.manifest.since > former.manifest.until, !next.manifest.continues(former.manifest) else { continue }
+            notes.append(
+                "THE CLUSTER HAS BEGUN AGAIN after \(TimeText.of(former.manifest.until)), empty or restored, and this restores the later one: "
+                    + "for the keys of the earlier one, use --from \(former.directory)")
+        }
+        found.notes = notes
+        return found
+    }
+
+    private static func choose(_ point: RestorePoint, among all: [FollowedGeneration], in path: String) throws -> FollowedGeneration {
         let reaching: [FollowedGeneration] = try all.filter { try $0.reaches(point) }
         let flushing: [FollowedGeneration] = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
         if case let candidates = flushing.isEmpty ? reaching : flushing, let newest = candidates.last {
@@ -51,7 +82,7 @@ package struct FollowedGeneration {
         guard case .before(let name, let slot) = point,
             let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 })
         else { return nil }
-        let log: BackupLog = FollowManifest.log(of: shard, in: directory, .operatingSystem())
+        let log: BackupLog = manifest.log(of: shard, in: directory, .operatingSystem())
         return try log.entry(at: slot).map { (SlottedEntry(slot: slot, entry: $0), log) }
     }
 
@@ -79,7 +110,7 @@ package struct FollowedGeneration {
                 try medium.fileSystem.delete(table.path)
                 try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
             }
-            let log: BackupLog = FollowManifest.log(of: shard, in: directory, medium)
+            let log: BackupLog = manifest.log(of: shard, in: directory, medium)
             all.append(try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since))
         }
         return all

@@ -59,6 +59,7 @@ package struct NodeRestore {
                     try source.write(to: scratch, for: cluster, report: reportingSource)
                 }
                 try restore(plain ?? scratch, report)
+                try restoreUsers(try SavedUsers(backup: plain ?? scratch), report)
             }
             if let savedText { try writeClusterFile(savedText) }
             try mark.remove()
@@ -79,6 +80,21 @@ package struct NodeRestore {
             let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
             report("\(item.shard.name): as of slot \(origin.slot)")
         }
+    }
+
+    /// The node starts with its copy, and writes that into the new cluster's map.
+    private func restoreUsers(_ users: SavedUsers?, _ report: (String) -> Void) throws {
+        if let users, !users.names.isEmpty {
+            let folder: String = "\(directory)/\(ClusterDescription.mapName)"
+            try StorageMedium.operatingSystem().fileSystem.makeDirectory(folder)
+            try users.write(in: folder)
+            report("the changes of ACL SETUSER and DELUSER are restored, and override the files for \(NameList.text(users.names))")
+        } else if users == nil {
+            report(
+                "the backup does not know the users of ACL SETUSER: if there were any, put them into the cluster file before a node starts")
+        }
+        guard cluster.users == nil, users?.names.contains("default") != true else { return }
+        report("the node will be OPEN: the default user has no password")
     }
 
     /// `decree serve` looks for it there.

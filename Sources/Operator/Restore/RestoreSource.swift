@@ -49,6 +49,9 @@ package struct RestoreSource {
             case .nodes(let paths): paths[0]
             }
         let own: String = "\(directory)/\(SavedClusterFile.name)"
+        if path == nil, case .followed(let generation) = kind, let text = generation.manifest.clusterFile {
+            return (try ParsedFile(text: text, name: own), own)
+        }
         guard path != nil || FileManager.default.fileExists(atPath: own) else {
             throw .configuration("\(directory) has no \(SavedClusterFile.name): name the new cluster's file with --config")
         }
@@ -95,8 +98,19 @@ package struct RestoreSource {
                 try fileSystem.sync(table.path)
                 return try BackupManifest.shard(shard.name, keys: shard.keys.text, slot: try table.position().slot, cut: nil, in: directory)
             }
-            try BackupManifest(cluster: name, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards).write(
-                in: directory)
+            var manifest: BackupManifest = BackupManifest(
+                cluster: name, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
+            if case .backup(let path) = kind { manifest.incomplete = try? BackupManifest.read(path).incomplete }
+            try manifest.write(in: directory, users: try users(report: report))
+        }
+    }
+
+    /// The last users of the source, whatever the point.
+    private func users(report: (String) -> Void) throws -> SavedUsers? {
+        switch kind {
+        case .backup(let path): try SavedUsers(backup: path)
+        case .followed(let generation): try generation.manifest.usersVersion.map { _ in try SavedUsers(in: generation.directory) }
+        case .nodes(let paths): try SavedUsers(nodes: paths, report: report)
         }
     }
 
@@ -124,9 +138,10 @@ package struct RestoreSource {
             return (name, tables, nil)
         case .followed(let generation):
             try generation.checkFiles()
+            generation.notes.forEach(report)
             if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
             let hasFile: Bool = FileManager.default.fileExists(atPath: "\(generation.directory)/\(SavedClusterFile.name)")
-            let former: ClusterDescription = hasFile ? try clusterFile(nil).file.cluster : cluster
+            let former: ClusterDescription = hasFile || generation.manifest.clusterFile != nil ? try clusterFile(nil).file.cluster : cluster
             return try rewind(
                 try generation.shards(medium: .operatingSystem()) { Self.scratchPath($0, in: directory) }, of: former,
                 named: generation.manifest.cluster)

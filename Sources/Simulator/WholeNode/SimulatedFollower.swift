@@ -57,18 +57,20 @@ struct SimulatedFollower {
         var complete: [Slot]?
         // A time at which a round was over, and what had been applied before it.
         var rounds: [(time: UInt64, applied: [Slot])] = []
+        var appliedBy: [UInt64: [Slot]] = [:]
         following: while !applying.isFinished {
             let before: [Slot] = simulation.chosen.map(\.lastSlot)
             switch try follower.round() {
             case .current:
                 complete = before
+                appliedBy[follower.manifest.until] = appliedBy[follower.manifest.until] ?? before
                 rounds.append((source.wallMilliseconds, before))
             case .waiting: break
             case .broken: break following
             }
             try program.sleep(milliseconds: 20...400)
             // A follower that is killed goes on from its last manifest.
-            if complete != nil, program.random.isTrue(perMille: 50) { follower = try make(follower.manifest) }
+            if complete != nil, program.random.isTrue(perMille: 50) { follower = try make(follower.written) }
         }
         guard let complete, !program.run.isRestored else { return }
         // The last entries of a removed shard change no key.
@@ -87,6 +89,25 @@ struct SimulatedFollower {
         }
         for point in instants(of: follower.manifest) {
             try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium)
+        }
+        guard let written = follower.written else { return }
+        try shortenLogs(medium.fileSystem)
+        guard let held = try GenerationCopy(written, in: Self.directory, medium: medium).manifest else { return }
+        guard let applied = appliedBy[held.until] else {
+            return try program.fail("instants: a copy reaches \(held.until), and no round did")
+        }
+        try check(held, of: known, at: .end, chosenBefore: needed(applied), medium)
+        if held.until < written.until { simulation.count("copy of a follower restored") }
+    }
+
+    /// Leaves what a copy has that was taken while the logs grew.
+    private func shortenLogs(_ files: any StorageFileSystem) throws {
+        for name in try files.names(in: Self.directory).sorted() where name.hasSuffix(".log") && program.random.isTrue(perMille: 300) {
+            let path: String = "\(Self.directory)/\(name)"
+            let byteCount: Int = Int(try files.byteCount(of: path) ?? 0)
+            let bytes: [UInt8] = try files.read(path, at: 0, count: Int.random(in: 0...byteCount, using: &program.random))
+            try files.delete(path)
+            if !bytes.isEmpty { try files.write(bytes, to: path, at: 0) }
         }
     }
 

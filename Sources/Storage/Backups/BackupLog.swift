@@ -3,16 +3,20 @@ import Replica
 import Rows
 import SQLite
 
-/// Chosen entries of one shard without a gap, in a plain SQLite file. The file is open only during a call, and only a page of entries is in memory.
+/// Chosen entries of one shard without a gap, in a plain SQLite file or in `LogSegments`. A file is open only during a call, and only a
+/// page of entries is in memory.
 ///
 /// Its owner knows up to which slot it counts. Rows behind that are written over.
 package final class BackupLog {
     private let path: String
     private let medium: StorageMedium
     private let isDurable: Bool
+    private var segments: LogSegments?
     /// The slot that the entries follow.
     package let start: Slot
     package private(set) var last: Slot
+    /// The stamp of the last entry that this value has appended.
+    package private(set) var lastStamp: Stamp = .zero
 
     private static let pageBytesMax: Int = 4 << 20
     /// A restore may read while a follower writes.
@@ -29,6 +33,12 @@ package final class BackupLog {
         (self.path, self.medium, self.isDurable, self.start, self.last) = (path, medium, isDurable, start, last ?? start)
     }
 
+    /// A durable log that may be copied while it grows. A copy of a SQLite file could have pages of different transactions.
+    package convenience init(segments prefix: String, after start: Slot, through last: Slot, medium: StorageMedium) {
+        self.init(path: "\(prefix).*.log", after: start, through: last, medium: medium)
+        segments = LogSegments(prefix, medium.fileSystem)
+    }
+
     /// Adds an answer of `DECREE LOG READ`, and returns up to which slot that node has entries. Nil if the bytes are no page that follows `last`.
     package func append(page bytes: [UInt8]) throws(StorageError) -> Slot? {
         guard let page = try? LogPage(bytes: bytes) else { return nil }
@@ -41,6 +51,11 @@ package final class BackupLog {
     /// The entries follow `last`.
     package func append(_ entries: [SlottedEntry]) throws(StorageError) {
         guard let end = entries.last else { return }
+        if let segments { try segments.append(entries) } else { try insert(entries) }
+        (last, lastStamp) = (end.slot, end.entry.stamp)
+    }
+
+    private func insert(_ entries: [SlottedEntry]) throws(StorageError) {
         let connection: Connection = try connect()
         try stored(path) { () throws(SQLiteError) in
             try connection.execute(isDurable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY")
@@ -50,11 +65,11 @@ package final class BackupLog {
             for row in entries { try LogRow.write(row, at: Int64(clamping: row.slot.rawValue), with: statement) }
             try transaction.commit()
         }
-        last = end.slot
     }
 
     /// It replaces those that begin at the same slot or later.
     package func add(_ correction: EntryTimes.Correction) throws(StorageError) {
+        if let segments { return try segments.add(correction) }
         let connection: Connection = try connect()
         let (first, last): (UInt64, UInt64) = (correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue)
         try stored(path) { () throws(SQLiteError) in
@@ -69,6 +84,7 @@ package final class BackupLog {
     }
 
     package func times() throws(StorageError) -> EntryTimes {
+        if let segments { return EntryTimes(corrections: try segments.corrections(through: last)) }
         guard try medium.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
         let connection: Connection = try connect()
         return try stored(path) { () throws(SQLiteError) in
@@ -93,7 +109,26 @@ package final class BackupLog {
         }
     }
 
+    /// The last entry that the files have without a gap. `damage` is nil if they just end there.
+    package func lastStored() throws(StorageError) -> (row: SlottedEntry?, damage: StorageError?) {
+        var found: SlottedEntry?
+        do throws(StorageError) {
+            while found?.slot ?? start < last, let row = try page(after: found?.slot ?? start, through: last).last { found = row }
+        } catch {
+            guard error.kind == .damaged else { throw error }
+            return (found, error)
+        }
+        return (found, nil)
+    }
+
+    /// Throws if a file is gone, or the first or the last entry.
+    package func checkEnds() throws(StorageError) {
+        try segments?.checkPresence()
+        for slot in [start.next, last] where slot > start { try forEachPage(after: slot.advanced(by: -1), through: slot) { _ in } }
+    }
+
     private func page(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
+        if let segments { return try segments.page(after: first, through: end) }
         guard try medium.fileSystem.byteCount(of: path) != nil else { return [] }
         let connection: Connection = try connect()
         return try stored(path) { () throws(SQLiteError) in

@@ -29,6 +29,7 @@ package enum ReplicaRestore {
         let incarnation = Incarnation(random: random(), isWitness: replica.makesWitness)
         let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
         if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, vfs: medium.vfs) }
+        try StoredUsers.remove(fromCopy: copy, vfs: medium.vfs)
         let table = try TableFiles(replica.path, fileSystem).adopt(copy, as: expected, forgetsSessions: true, medium)
         // The ledger comes last: without one, the directory is not a replica.
         _ = try LedgerFile(

@@ -4,8 +4,8 @@ import Glibc
 /// meanwhile. A node that started on half a restore would be empty, and several of them would form a cluster that takes writes.
 package struct RestoreMark {
     private static let name = "RESTORING"
-    /// The files that a restore makes in a shard's directory, before the node has ever run.
-    private static let prefixes = ["restoring.sqlite", "table-", "ledger.sqlite"]
+    /// The files that a restore makes in the directory of a shard or the map, before the node has ever run.
+    private static let prefixes = ["restoring.sqlite", "table-", "ledger.sqlite", "users.json"]
 
     /// A directory for the files that a restore needs only while it runs. No shard has a dot in its name.
     package static let scratch: String = "restoring.files"

@@ -46,13 +46,13 @@ package struct StoredReplica: Sendable {
     }
 
     /// The log's rows that match their checksums, ascending. A read transaction stays open only for one page.
-    package func forEachPage(_ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
+    package func forEachPage(after first: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         let segments: String = "SELECT number, position, segment_slots FROM log_segments, log_places ORDER BY number"
         let all: [(first: Int64, place: Int64, count: Int64)]? = try read { (connection) throws(SQLiteError) in
             try connection.rows(segments) { ($0.integer(0) &* $0.integer(2), $0.integer(1) &* $0.integer(2), $0.integer(2)) }
         }
         for segment in all ?? [] {
-            var offset: Int64 = 0
+            var offset: Int64 = max(0, Int64(clamping: first.next.rawValue) &- segment.first)
             while offset < segment.count {
                 var page: [SlottedEntry] = []
                 let next: Int64? = try read { (connection) throws(SQLiteError) in

@@ -46,11 +46,13 @@ final class TurnRecorder {
         return exchange(&owesAllParts, with: false) ? PartChanges(all: all()) : PartChanges(changed)
     }
 
-    /// An operator who wants the keys back needs the slot.
+    /// An operator who wants the keys back needs the slot. A node alone can't go back once its log is compacted beyond its snapshots.
     func noteFlush(in shard: String, at slot: Slot, _ outcome: Outcome) {
         if case .failed(let failure) = outcome, failure != .deferred { return }
         guard isAnswering else { return }
-        notices.append("FLUSHALL or FLUSHDB at slot \(slot): decree restore --before \(shard):\(slot) goes back to the keys before it")
+        notices.append(
+            "FLUSHALL or FLUSHDB at slot \(slot): if decree backup --follow has covered it, decree restore --from ITS-DIRECTORY "
+                + "--before \(shard):\(slot) --out NEW-DIRECTORY has the keys; otherwise they may be only in earlier backups")
     }
 
     /// Lines for the node's log.

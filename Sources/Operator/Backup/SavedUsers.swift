@@ -1,0 +1,100 @@
+import ClusterFile
+import Commands
+import Foundation
+import Gateway
+import Node
+import Paxos
+import Rows
+import ShardState
+import Sharding
+import Storage
+
+/// What `ACL SETUSER` and `ACL DELUSER` have changed, on its way from one cluster's map to another's. It has the hashes of passwords, so only
+/// the owner may read its file.
+struct SavedUsers {
+    private var changes: UserChanges = UserChanges()
+
+    private static let name: String = "users.json"
+
+    /// 0 if no user has ever been changed.
+    var version: Int { changes.version }
+    var names: [String] { changes.names }
+
+    init() {}
+
+    /// Reads the file of a backup or of a node's map.
+    init(in directory: String) throws(ExitFailure) {
+        let path: String = "\(directory)/\(Self.name)"
+        guard let text = try? FileText.read(path) else {
+            throw .inputOutput(
+                "can't read \(path), which has the users of ACL SETUSER: run this as its owner, or see \"Users in backups\" in docs/security.md"
+            )
+        }
+        try take(text, from: path)
+    }
+
+    /// Nil if the backup, a directory or a single file, does not say which users there were.
+    init?(backup path: String) throws {
+        var isDirectory: ObjCBool = false
+        if FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), isDirectory.boolValue {
+            guard let version = try BackupManifest.read(path).usersVersion else { return nil }
+            if version > 0 { changes = try SavedUsers(in: path).changes }
+        } else {
+            guard let text = try StoredUsers.text(inBackup: path) else { return nil }
+            try take(text, from: path)
+        }
+    }
+
+    /// The newest users of stopped nodes. A node's copy may be a second behind its replica of the map. Nil if there is neither.
+    init?(nodes directories: [String], report: (String) -> Void) throws {
+        let folders: [String] = directories.map { "\($0)/\(ClusterDescription.mapName)" }
+        guard folders.contains(where: { FileManager.default.fileExists(atPath: $0) }) else { return nil }
+        for folder in folders where FileManager.default.fileExists(atPath: "\(folder)/\(Self.name)") {
+            take(try SavedUsers(in: folder).changes)
+        }
+        for path in directories.map({ "\($0)/\(ReplicaPaths.mapFolder)" }) where ReplicaPaths.isReplica(path) {
+            do {
+                let replica: StoredReplica = try StoredReplica(directory: path)
+                try take(table: replica.tablePath)
+                try replica.forEachPage { take($0) }
+            } catch { report("the last change of the users may be missing: \(error)") }
+        }
+    }
+
+    /// Takes the users of a table of the map, if they are newer.
+    mutating func take(table path: String) throws {
+        if let text = try StoredUsers.text(inMap: path) { try take(text, from: path) }
+    }
+
+    /// Follows the map's log. Each change is a compare-and-swap that raises the version, so the first entry with a version is the one that won.
+    mutating func take(_ entries: [SlottedEntry]) {
+        for row in entries {
+            guard case .command(let bytes) = row.entry.content,
+                case .transaction(let transaction)? = try? SessionCommand(bytes: bytes).mutation
+            else { continue }
+            for case let write as SetString in transaction.writes where write.key == Array(StoredUsers.key.utf8) {
+                if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(write.value)) { take(next) }
+            }
+        }
+    }
+
+    private mutating func take(_ text: String, from path: String) throws(ExitFailure) {
+        guard let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) else {
+            throw .inputOutput("\(path) can't be read as the users of ACL SETUSER: take that file from another backup or node")
+        }
+        take(next)
+    }
+
+    private mutating func take(_ next: UserChanges) { if next.version > version { changes = next } }
+
+    func write(in directory: String) throws(ExitFailure) {
+        let file: OutputFile = try OutputFile("\(directory)/\(Self.name)", mode: names.isEmpty ? 0o644 : 0o600)
+        try file.write(Array(JSONText.of(changes).utf8))
+        try file.finish()
+    }
+
+    func write(intoFile path: String) throws {
+        guard names.isEmpty || chmod(path, 0o600) == 0 else { throw OutputFile.failure("protect", path) }
+        try StoredUsers.add(JSONText.of(changes), toBackup: path)
+    }
+}

@@ -1,0 +1,45 @@
+import Node
+
+/// Tells a cluster from others. An address that a node advertises may lead elsewhere from this machine, as beside a tunnel or a container.
+struct ClusterIdentity {
+    let name: String
+    /// By the name of the group. Two clusters may have the same name, and never the same genesis.
+    private let geneses: [String: String]
+
+    init(_ node: StatusDocument) { self.init(node.cluster, [node]) }
+
+    init(_ status: ClusterStatus) { self.init(status.cluster, status.nodes.compactMap(\.status)) }
+
+    private init(_ name: String, _ nodes: [StatusDocument]) {
+        let groups: [StatusDocument.Shard] = nodes.flatMap(\.shards) + nodes.compactMap { $0.map?.replica }
+        self.name = name
+        geneses = Dictionary(groups.compactMap { group in group.genesis.map { (group.name, $0) } }) { $1 }
+    }
+
+    func fits(_ other: ClusterIdentity) -> Bool { name == other.name && geneses.allSatisfy { other.geneses[$0] ?? $1 == $1 } }
+
+    /// Throws unless the connection leads to a node of this cluster.
+    func check(_ client: NodeClient, seconds: Int) throws(QueryError) {
+        let node: StatusDocument = try client.status(seconds: seconds)
+        guard fits(ClusterIdentity(node)) else { throw QueryError("\(client.address) leads to another cluster, named \(node.cluster)") }
+    }
+}
+
+extension StatusDocument {
+    func isOfSameProcess(as other: StatusDocument) -> Bool {
+        node == other.node && processID == other.processID && ClusterIdentity(self).fits(ClusterIdentity(other))
+    }
+}
+
+extension ClusterStatus {
+    /// An answer of another cluster or another node counts as none.
+    var withoutOtherNodes: ClusterStatus {
+        var checked: ClusterStatus = self
+        for (index, answer) in nodes.enumerated() {
+            guard let found = answer.status, found.cluster != cluster || found.node != answer.name else { continue }
+            checked.nodes[index].status = nil
+            checked.nodes[index].error = "\(answer.client) leads to node \(found.node) of cluster \(found.cluster)"
+        }
+        return checked
+    }
+}

@@ -1,0 +1,60 @@
+import ClusterFile
+import Paxos
+package import Storage
+
+/// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/protocol.md, "Going back").
+package struct GenerationCopy {
+    /// As of the last round that the files have wholly. Nil if they have none.
+    package private(set) var manifest: FollowManifest?
+    /// Why that is not the last round of `follow.json`.
+    private(set) var shortfall: String?
+    /// No copying explains the shortfall.
+    private(set) var isDamaged: Bool = false
+
+    /// It reads all logs.
+    package init(_ listed: FollowManifest, in directory: String, medium: StorageMedium) throws {
+        shortfall = listed.missingSnapshot(in: directory, medium.fileSystem)
+        guard shortfall == nil else { return }
+        var held: FollowManifest = listed
+        for (index, shard) in listed.shards.enumerated() {
+            let (last, damage): (SlottedEntry?, StorageError?) = try listed.log(of: shard, in: directory, medium).lastStored()
+            held.shards[index].end = last?.slot.rawValue ?? shard.slot
+            guard held.shards[index].end < shard.end else { continue }
+            shortfall = damage?.description ?? shortfall ?? "the log of \(shard.name) ends before slot \(shard.end)"
+            isDamaged = isDamaged || damage != nil
+            guard listed.roundBytes == nil else { continue }
+            // Release 0.3.0 has noted no rounds. The missing entries are no older than the last one.
+            let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, medium).times().of($0) }
+            held.until = min(held.until, max(time ?? 0, 1) - 1)
+        }
+        // A file that can't be read is reported when the users are restored.
+        if let version = listed.usersVersion, let saved = try? SavedUsers(in: directory), saved.version < version {
+            held.usersVersion = saved.version
+            shortfall = shortfall ?? "the last change of the users is missing"
+        }
+        if shortfall != nil, let byteCount = listed.roundBytes {
+            manifest = try Self.lastRound(within: held, in: directory, byteCount: byteCount, medium.fileSystem)
+        } else if held.since <= held.until {
+            manifest = held
+        }
+    }
+
+    private static func lastRound(within held: FollowManifest, in directory: String, byteCount: UInt64, _ files: any StorageFileSystem)
+        throws(StorageError) -> FollowManifest?
+    {
+        let limits: [String: UInt64] = held.ends
+        var ends: [String: UInt64] = [:]
+        var until: UInt64?
+        try FollowedRound.read(in: directory, byteCount: byteCount, files) { round in
+            guard round.ends.allSatisfy({ $1 <= limits[$0] ?? 0 }), round.usersVersion ?? 0 <= held.usersVersion ?? 0 else { return false }
+            ends.merge(round.ends) { $1 }
+            until = round.until
+            return true
+        }
+        guard let until, until >= held.since else { return nil }
+        var manifest: FollowManifest = held
+        manifest.until = until
+        for (index, shard) in held.shards.enumerated() { manifest.shards[index].end = max(shard.slot, ends[shard.name] ?? 0) }
+        return manifest
+    }
+}

@@ -1,0 +1,144 @@
+import Hashing
+import Invariants
+import Paxos
+import Replica
+import Rows
+
+/// The files `PREFIX.SLOT.log` of a followed log. They only grow, so a copy has a valid beginning of each, whenever it was taken.
+///
+/// A segment has the entries from its slot on, and counts up to where the next one begins. It is a series of frames: the last slot u64, the
+/// length of the body u64, its checksum u64, and the body. That is a `LogPage`. With the slot 0 it is an `EntryTimes.Correction`: three u64.
+final class LogSegments {
+    private struct Frame {
+        let last: Slot
+        let checksum: UInt64
+        let bytes: ArraySlice<UInt8>
+
+        /// Nil if the frame is damaged.
+        var body: [UInt8]? {
+            let body: [UInt8] = Array(bytes)
+            return Checksum.of(body, seed: last.rawValue) == checksum ? body : nil
+        }
+    }
+
+    private let prefix: String
+    private let fileSystem: any StorageFileSystem
+    private var listed: [Slot]?
+    /// The segment that this value has begun. An earlier process may have left half a frame in its own.
+    private var current: (path: String, byteCount: UInt64)?
+
+    private static let segmentBytes: UInt64 = 4 << 20
+    private static let headerBytes: Int = 24
+
+    /// `prefix` has a directory.
+    init(_ prefix: String, _ fileSystem: any StorageFileSystem) { (self.prefix, self.fileSystem) = (prefix, fileSystem) }
+
+    /// The bytes are durable on return, and the names after the next sync of the directory.
+    ///
+    /// Segments that a killed follower has left behind its last round are written again. If they were deleted, a copy could keep them, and
+    /// they would hide later entries there.
+    func append(_ entries: [SlottedEntry]) throws(StorageError) {
+        var rest: ArraySlice<SlottedEntry> = entries[...]
+        while let first = rest.first?.slot {
+            let all: [Slot] = try firstSlots()
+            if current?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
+                try fileSystem.delete(path(first))
+                current = (path(first), 0)
+                listed = all.filter { $0 < first } + [first] + all.filter { $0 > first }
+            }
+            let next: Slot = all.first { $0 > first } ?? Slot(.max)
+            let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
+            let last: Slot = first.advanced(by: page.count - 1)
+            try write(LogPage(page, availableUpTo: last).bytes, last: last)
+            rest = rest.dropFirst(page.count)
+        }
+    }
+
+    func add(_ correction: EntryTimes.Correction) throws(StorageError) {
+        try write(Self.bytes([correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue, correction.time]), last: .none)
+    }
+
+    /// The entries that one segment has of this range. Empty if the files end before it, and an error if its first frame is damaged.
+    func page(after reached: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
+        let all: [Slot] = try firstSlots()
+        guard let first = all.last(where: { $0 <= reached.next }) else { return [] }
+        let limit: Slot = min(end, all.first { $0 > first }?.advanced(by: -1) ?? end)
+        var page: [SlottedEntry] = []
+        for frame in try frames(of: first) where frame.last > reached {
+            let rows: [SlottedEntry] = frame.body.flatMap { try? LogPage(bytes: $0) }?.entries ?? []
+            let wanted: [SlottedEntry] = rows.filter { $0.slot > reached && $0.slot <= limit }
+            guard wanted.first?.slot == reached.advanced(by: page.count + 1) else {
+                guard page.isEmpty else { break }
+                throw .damaged(path(first), "slot \(reached.next) is not what was written")
+            }
+            page += wanted
+            if frame.last >= limit { break }
+        }
+        return page
+    }
+
+    /// Ascending. It reads all segments up to `end`.
+    func corrections(through end: Slot) throws(StorageError) -> [EntryTimes.Correction] {
+        var all: [EntryTimes.Correction] = []
+        for first in try firstSlots() where first <= end {
+            for frame in try frames(of: first) where frame.last == .none {
+                guard let (low, high, time) = frame.body.flatMap(Self.numbers), low <= high else { continue }
+                while let former = all.last, former.slots.lowerBound >= Slot(low) { all.removeLast() }
+                all.append(EntryTimes.Correction(slots: Slot(low)...Slot(high), time: time))
+            }
+        }
+        return all
+    }
+
+    /// Throws if a segment is gone that this value has seen.
+    func checkPresence() throws(StorageError) {
+        for first in try firstSlots() where try fileSystem.byteCount(of: path(first)) == nil { throw .damaged(path(first), "it is gone") }
+    }
+
+    private func path(_ first: Slot) -> String { "\(prefix).\(first.rawValue).log" }
+
+    private func firstSlots() throws(StorageError) -> [Slot] {
+        if let listed { return listed }
+        let slash: String.Index = prefix.lastIndex(of: "/") ?? prefix.startIndex
+        let stem: String = "\(prefix[slash...].dropFirst())."
+        let names: [String] = try fileSystem.names(in: String(prefix[..<slash])).filter { $0.hasPrefix(stem) && $0.hasSuffix(".log") }
+        let numbers: [UInt64] = names.compactMap { UInt64($0.dropFirst(stem.count).dropLast(".log".count)) }
+        let slots: [Slot] = numbers.filter { $0 < Int64.max }.sorted().map { Slot($0) }
+        listed = slots
+        return slots
+    }
+
+    private func write(_ body: [UInt8], last: Slot) throws(StorageError) {
+        invariant(current != nil, "a correction follows its entries")
+        guard let (path, offset) = current else { return }
+        let frame: [UInt8] = Self.bytes([last.rawValue, UInt64(body.count), Checksum.of(body, seed: last.rawValue)]) + body
+        try fileSystem.write(frame, to: path, at: offset)
+        try fileSystem.sync(path)
+        current = (path, offset + UInt64(frame.count))
+    }
+
+    /// Leaves out a last frame that is cut short.
+    private func frames(of first: Slot) throws(StorageError) -> [Frame] {
+        guard let byteCount = try fileSystem.byteCount(of: path(first)), byteCount > 0 else { return [] }
+        var rest: ArraySlice<UInt8> = try fileSystem.read(path(first), at: 0, count: Int(byteCount))[...]
+        var frames: [Frame] = []
+        while let (last, length, checksum) = Self.numbers(Array(rest.prefix(Self.headerBytes))), length <= rest.count - Self.headerBytes {
+            frames.append(Frame(last: Slot(last), checksum: checksum, bytes: rest.dropFirst(Self.headerBytes).prefix(Int(length))))
+            rest = rest.dropFirst(Self.headerBytes + Int(length))
+        }
+        return frames
+    }
+
+    private static func bytes(_ numbers: [UInt64]) -> [UInt8] {
+        var writer: ByteWriter = ByteWriter()
+        for number in numbers { writer.write(number) }
+        return writer.bytes
+    }
+
+    private static func numbers(_ bytes: [UInt8]) -> (UInt64, UInt64, UInt64)? {
+        func read(_ reader: inout ByteReader) throws(CodingError) -> (UInt64, UInt64, UInt64) {
+            (try reader.read(), try reader.read(), try reader.read())
+        }
+        return try? ByteReader.reading(bytes, read)
+    }
+}

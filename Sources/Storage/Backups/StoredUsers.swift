@@ -1,0 +1,41 @@
+import SQLite
+
+/// The text that `ACL SETUSER` has made, where a table's file holds it.
+package enum StoredUsers {
+    /// The key in the map's table.
+    package static let key: String = "users"
+
+    /// `path` is the table of a replica of the map, or its snapshot. Releases without the view had no such users.
+    package static func text(inMap path: String) throws(StorageError) -> String? {
+        try text(path, "strings", "SELECT value FROM strings WHERE key = '\(key)'")
+    }
+
+    package static func text(inBackup path: String) throws(StorageError) -> String? {
+        try text(path, "saved_users", "SELECT json FROM saved_users")
+    }
+
+    /// A backup in one file has no other place for them.
+    package static func add(_ text: String, toBackup path: String) throws(StorageError) {
+        let connection: Connection = try Database.connect(path, .readWrite, vfs: nil)
+        try stored(path) { () throws(SQLiteError) in
+            try connection.execute("CREATE TABLE saved_users (json TEXT NOT NULL)")
+            try connection.prepare("INSERT INTO saved_users VALUES (?1)").run(with: text)
+        }
+    }
+
+    /// A replica would pass them on to each of its snapshots.
+    static func remove(fromCopy path: String, vfs: String?) throws(StorageError) {
+        let connection: Connection = try Database.connect(path, .readWrite, vfs: vfs)
+        try stored(path) { () throws(SQLiteError) in try connection.execute("PRAGMA secure_delete = ON; DROP TABLE IF EXISTS saved_users") }
+    }
+
+    private static func text(_ path: String, _ table: String, _ query: String) throws(StorageError) -> String? {
+        let found: String?? = try Reading.file(path, .table) { (connection) throws(StorageError) -> String? in
+            try stored(path) { () throws(SQLiteError) -> String? in
+                guard try connection.hasTable(table) else { return nil }
+                return try connection.text(query)
+            }
+        }
+        return found ?? nil
+    }
+}

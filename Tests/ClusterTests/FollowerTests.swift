@@ -1,0 +1,92 @@
+import Foundation
+import Processes
+import RESP
+import Testing
+
+extension ClusterTests {
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"), arguments: [false, true])
+    func aFollowerKeepsTheLastStateOfALostCluster(comesBackOlder: Bool) async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            let (data, files) = (cluster.data(of: cluster.nodes[0]), FileManager.default)
+            try cluster.startAll()
+            cluster.insist("SET", "early", "1")
+            cluster.kill(cluster.nodes)
+            try files.copyItem(atPath: data, toPath: data + ".older")
+            try cluster.startAll()
+            for _ in 0..<50 { cluster.insist("INCR", "kept") }
+            let follower = try cluster.startFollower("--keep", "1s")
+            defer { _ = follower.killAndWait() }
+            cluster.kill(cluster.nodes)
+            try files.removeItem(atPath: data)
+            let former = cluster.generations
+            if comesBackOlder { try files.moveItem(atPath: data + ".older", toPath: data) }
+            try cluster.startAll()
+            var later: Set<String> = []
+            let hasDeleted = Deadline(90).wait {
+                let now = cluster.generations
+                later.formUnion(Set(now).subtracting(former))
+                return later.subtracting(now).count > 1
+            }
+            cluster.expect(hasDeleted, "the generations of the new cluster pile up")
+            _ = follower.killAndWait()
+            let said = try cluster.succeed("restore", "--from", cluster.followed, "--out", data + ".new")
+            guard let advice = said.firstMatch(of: /use --from (\S+)/) else { return cluster.fail("the lost cluster is gone: \(said)") }
+            try cluster.succeed("restore", "--from", String(advice.1), "--out", data + ".saved")
+            cluster.expect(try cluster.succeed("sql", data + ".saved", "SELECT value FROM strings WHERE key = 'kept'") == "50\n", "no key")
+        }
+    }
+
+    /// Each file in turn is from before a split, and all others from after it.
+    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func aCopyOfARunningFollowerRestoresTheInstantThatItNames() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
+            let (files, early, copy) = (FileManager.default, cluster.directory + "/early", cluster.directory + "/copy")
+            try cluster.startAll()
+            let follower = try cluster.startFollower()
+            defer { _ = follower.killAndWait() }
+            cluster.insist("MSET", "a", "1", "n", "1", "z", "1")
+            cluster.awaitFollower()
+            let generation = try #require(cluster.generations.first)
+            _ = try Program.run(["cp", "-r", generation, early])
+            try cluster.apply(shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..t\" }\n  c: { keys: \"t..\", from: b }")
+            cluster.insist("MSET", "a", "2", "n", "2", "z", "2")
+            let changedAt = (Date() + 0.001).formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
+            cluster.awaitFollower()
+            _ = follower.killAndWait()
+            for name in try files.contentsOfDirectory(atPath: generation) {
+                for path in [copy, copy + ".out"] { try? files.removeItem(atPath: path) }
+                try files.copyItem(atPath: generation, toPath: copy)
+                try files.removeItem(atPath: "\(copy)/\(name)")
+                try? files.copyItem(atPath: "\(early)/\(name)", toPath: "\(copy)/\(name)")
+                let said = try cluster.succeed("restore", "--from", copy, "--out", copy + ".out")
+                let time = String(said.firstMatch(of: /acknowledged before (\S+)/)?.1 ?? "never")
+                let values = try cluster.succeed("sql", copy + ".out", "SELECT group_concat(value) FROM strings")
+                cluster.expect(values == "2,2,2\n" || values == "1,1,1\n" && time <= changedAt, "an older \(name): \(values) \(said)")
+            }
+        }
+    }
+}
+
+extension Cluster {
+    var followed: String { directory + "/followed" }
+
+    /// The paths of the finished ones.
+    fileprivate var generations: [String] {
+        let names = ((try? FileManager.default.contentsOfDirectory(atPath: followed)) ?? []).sorted()
+        return names.map { "\(followed)/\($0)" }.filter { FileManager.default.fileExists(atPath: $0 + "/follow.json") }
+    }
+
+    /// Returns once it has a generation.
+    func startFollower(_ options: String...) throws -> ChildProcess {
+        insist("DBSIZE")
+        let words = [DecreeExecutable.path, "backup", "--follow", "--endpoint", "\(nodes[0].client)", "--out", followed]
+        let follower = try ChildProcess(["env", "DECREE_PASSWORD=secret"] + words + options, standardError: followed + ".log")
+        awaitFollower()
+        return follower
+    }
+
+    func awaitFollower() {
+        let now = Date().timeIntervalSince1970
+        expect(Deadline(60).wait { followedUntil(followed) > now }, "the follower does not keep up")
+    }
+}

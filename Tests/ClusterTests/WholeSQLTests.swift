@@ -1,0 +1,42 @@
+import Foundation
+import Processes
+import Testing
+
+extension ClusterTests {
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func sqlShowsAWriteThatHasJustBeenAcknowledged() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            let data = cluster.data(of: cluster.nodes[0])
+            try cluster.startAll()
+            for count in 1...5 {
+                cluster.insist("SET", "k", "\(count)")
+                if count == 5 { cluster.kill(cluster.nodes) }
+                let found = try cluster.succeed("sql", data, "SELECT value, (SELECT count(DISTINCT command) FROM writes) FROM strings")
+                cluster.expect(found == "\(count)|\(count)\n", "after \(count) writes: \(found)")
+            }
+            try cluster.decree(["export", "--from", data + "/a/table-000001.sqlite", "--out", data + ".rdb"], endsWith: 78)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func sqlAnswersFromAllShardsOrFails() async throws {
+        let names = "abcdefghijk".map(String.init)
+        let shards = names.map { "  \($0): { keys: \"\($0)*\" }" }.joined(separator: "\n")
+        try await withCluster(try Cluster(nodeCount: 1, shards: shards)) { cluster in
+            let (data, query) = (cluster.data(of: cluster.nodes[0]), "SELECT count(*) FROM strings")
+            try cluster.startAll()
+            for name in names { cluster.insist("SET", name, String(repeating: "v", count: 100_000)) }
+            cluster.expect(Deadline(30).wait { FileManager.default.fileExists(atPath: data + "/cluster.map/copy.json") }, "no map")
+            cluster.expect(cluster.terminate(cluster.nodes[0]) == .exited(0), "it does not stop")
+            cluster.expect(try cluster.succeed("sql", data, query) == "11\n", "keys are missing")
+            // The limit on file sizes has the same effect as a full temporary folder.
+            let run = try Program.run([
+                "sh", "-c", "trap '' XFSZ; ulimit -f 800; exec \"$0\" \"$@\"", DecreeExecutable.path, "sql", data, query,
+            ])
+            cluster.expect(run.ending != .exited(0), "it answers without room for all shards: \(run)")
+            try FileManager.default.removeItem(atPath: data + "/c")
+            cluster.expect(try cluster.decree(["sql", data, query], endsWith: 78).contains("lacks the keys of c"), "c is not named")
+            cluster.expect(try cluster.succeed("sql", "--partial", data, query) == "10\n", "--partial does not answer")
+        }
+    }
+}

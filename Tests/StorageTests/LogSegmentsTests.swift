@@ -1,0 +1,46 @@
+import Foundation
+import Paxos
+import Storage
+import Testing
+
+@Suite struct LogSegmentsTests {
+    private func log(_ directory: String, through last: UInt64) -> BackupLog {
+        BackupLog(segments: directory + "/a", after: .none, through: Slot(last), medium: .operatingSystem())
+    }
+
+    private func entries(_ slots: ClosedRange<UInt64>, stamp: UInt64 = 1) -> [SlottedEntry] {
+        slots.map { SlottedEntry(slot: Slot($0), entry: Entry(ballot: .zero, stamp: Stamp(rawValue: stamp), content: .noOperation)) }
+    }
+
+    @Test func everyBeginningOfASegmentHasItsWholeFramesAndNoChangedByteCounts() throws {
+        let directory = TemporaryDirectory()
+        let (written, file) = (log(directory.path, through: 0), URL(fileURLWithPath: directory.path + "/a.1.log"))
+        try written.append(entries(1...2))
+        try written.append(entries(3...4))
+        let bytes = try Data(contentsOf: file)
+        for index in bytes.indices {
+            let expected: Slot? = index < bytes.count / 2 ? nil : Slot(2)
+            try bytes.prefix(index).write(to: file)
+            let found = try log(directory.path, through: 4).lastStored()
+            #expect(found.row?.slot == expected && found.damage == nil)
+            var changed = bytes
+            changed[index] ^= 0x80
+            try changed.write(to: file)
+            #expect(try log(directory.path, through: 4).lastStored().row?.slot == expected)
+        }
+    }
+
+    @Test func aFollowerThatStartsAgainReplacesWhatDidNotCount() throws {
+        let directory = TemporaryDirectory()
+        try log(directory.path, through: 0).append(entries(1...4))
+        try log(directory.path, through: 4).append(entries(5...6))
+        let resumed = log(directory.path, through: 2)
+        try resumed.append(entries(3...8, stamp: 2))
+        try resumed.add(EntryTimes.Correction(slots: Slot(3)...Slot(8), time: 7))
+        var found: [SlottedEntry] = []
+        try log(directory.path, through: 8).forEachPage(through: Slot(8)) { found += $0 }
+        #expect(found == entries(1...2) + entries(3...8, stamp: 2))
+        let times = try log(directory.path, through: 8).times()
+        #expect(found.map(times.of) == [1, 1, 7, 7, 7, 7, 7, 7])
+    }
+}
