@@ -59,6 +59,14 @@ groups:
           summary: "Replicas of {{ $labels.shard }} differ, and no majority has the same"
           action: "Start the other nodes, or run decree trust with the node whose table is right."
 
+      - alert: DecreeClockAhead
+        expr: 2 * count by (shard) (decree_shard_clock_lead_seconds > 5) > count by (shard) (decree_shard_clock_lead_seconds)
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The time of {{ $labels.shard }} is ahead of the clocks: keys with EXAT expire early, or are not stored"
+          action: "Check that the clocks of the nodes are right, then send DECREE RESETCLOCK to any node."
+
       - alert: DecreeFollowerBehind
         expr: decree_shard_follower_lag_slots > 10000
         for: 5m

@@ -20,6 +20,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 8, name: "V0008_operation_names", release: "0.3.0", sql: PackageResources.V0008_operation_names_sql),
         Migration(number: 9, name: "V0009_step", release: "0.3.0", sql: PackageResources.V0009_step_sql),
         Migration(number: 10, name: "V0010_two_phase", release: "0.3.0", sql: PackageResources.V0010_two_phase_sql),
+        Migration(number: 11, name: "V0011_clock_reset", release: "0.4.0", sql: PackageResources.V0011_clock_reset_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),

@@ -1,4 +1,5 @@
 package import Paxos
+import ShardState
 
 /// The time by which a group's keys expire, as one replica knows it (docs/protocol.md, "Expiry").
 ///
@@ -10,6 +11,9 @@ package struct GroupClock {
     private var correctedAt = Instant.zero
     /// The same offset for each node's wall clock.
     private var wallLeads: [NodeID: Int64] = [:]
+    private var notedAt: [NodeID: Instant] = [:]
+    /// The group's time is meant to be this far ahead of the wall clocks.
+    var offset: ClockOffset = .zero
     /// The nodes whose last readings came with promises. A promise may have been delayed for long, and no newer reading has followed it.
     private var promisers: Set<NodeID> = []
     /// When a leader without a time stops waiting for more and newer readings of wall clocks.
@@ -25,6 +29,8 @@ package struct GroupClock {
     /// Wall clocks that differ by more than this are not all right.
     private static let agreement: TimeSpan = .milliseconds(100)
     private static let waitForClocks: TimeSpan = .milliseconds(500)
+    /// A clock reset goes by readings that are no older than this, and no further apart.
+    private static let resetPrecision: TimeSpan = .milliseconds(1000)
 
     package init() {}
 
@@ -54,6 +60,7 @@ package struct GroupClock {
     package mutating func note(wallClock: Stamp, of node: NodeID, at now: Instant, inPromise: Bool = false) {
         guard wallClock > .zero else { return }
         wallLeads[node] = Self.lead(of: wallClock, at: now)
+        notedAt[node] = now
         if inPromise { promisers.insert(node) } else if !promisers.isEmpty { promisers.remove(node) }
     }
 
@@ -71,7 +78,7 @@ package struct GroupClock {
     package mutating func correct(by electorate: Electorate, at now: Instant) {
         let sinceLast = now - correctedAt
         correctedAt = now
-        let leads = electorate.voters.compactMap { wallLeads[$0] }.sorted(by: >)
+        let leads = electorate.voters.compactMap(targetLead).sorted(by: >)
         guard leads.count >= electorate.quorum, electorate.quorum > 0 else { return }
         let reached = leads[electorate.quorum - 1]
         if let lead {
@@ -93,6 +100,34 @@ package struct GroupClock {
         }
     }
 
+    /// The lead that the group's time should have by a node's wall clock.
+    private func targetLead(by node: NodeID) -> Int64? {
+        wallLeads[node].map { $0 + Int64(min(offset.milliseconds, UInt64(Int64.max / 4_000_000))) * 1_000_000 }
+    }
+
+    enum WallTime {
+        /// Too few nodes have sent their clocks lately, as in a quiescent group.
+        case unknown
+        case disputed
+        case agreed(UInt64)
+    }
+
+    /// The time that the wall clocks of a quorum show now.
+    func wallTime(by electorate: Electorate, at now: Instant) -> WallTime {
+        let recent: [NodeID] = electorate.voters.filter { node in notedAt[node].map { now - $0 <= Self.resetPrecision } ?? false }
+        let leads: [Int64] = recent.compactMap { wallLeads[$0] }.sorted(by: >)
+        guard leads.count >= electorate.quorum, electorate.quorum > 0 else { return .unknown }
+        for (latest, reached) in zip(leads, leads.dropFirst(electorate.quorum - 1))
+        where latest - reached <= Self.resetPrecision.nanoseconds {
+            return .agreed(UInt64(max(0, now.nanoseconds + reached) / 1_000_000))
+        }
+        return .disputed
+    }
+
     /// The machine was paused, and its monotonic clock with it.
-    package mutating func forget() { self = GroupClock() }
+    package mutating func forget() {
+        let kept: ClockOffset = offset
+        self = GroupClock()
+        offset = kept
+    }
 }

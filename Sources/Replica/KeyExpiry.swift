@@ -1,5 +1,7 @@
 import Commands
+internal import DequeModule
 import Paxos
+import Rows
 import ShardState
 
 /// Keeps the group's time, and expires keys while this replica leads (docs/protocol.md, "Expiry").
@@ -7,6 +9,13 @@ import ShardState
 /// Each entry of the log deletes a bounded number of expired keys. An entry also logs the time before any write or read that may depend on a
 /// key which has just expired.
 final class KeyExpiry {
+    private enum Search {
+        /// The leader limits how many of these have removals in flight.
+        case paced
+        /// It finds only what writes owe (`ExpiryWork`), and never waits.
+        case debt
+    }
+
     /// What a leader knows under one ballot.
     private struct Term {
         var ballot: Ballot?
@@ -14,17 +23,26 @@ final class KeyExpiry {
         var nextExpiry: UInt64? = 0
         /// The newest time that a proposal carries.
         var loggedTime: UInt64 = 0
-        var isSearching: Bool = false
+        /// Nil unless the table is searching.
+        var search: Search?
+        var hasDebt: Bool = false
+        /// The voters and their distance, as of the last correction of the time.
+        var electorate: Electorate?
+        var farRoundTrip: TimeSpan?
         /// The time of the last search.
         var searchedAt: UInt64 = 0
         /// The next search also has to report the keys that earlier ones have reported.
         var searchesFromStart: Bool = true
-        /// Proposals with expired keys that are not applied yet.
-        var removalsInFlight: Int = 0
+        /// For each proposal with expired keys that is not applied yet: whether it is the last one of a paced search.
+        var removals: Deque<Bool> = []
+        var pacedInFlight: Int = 0
     }
 
-    /// While clients are active, only one removal is in flight, so that their commands run between two removals.
-    private static let removalsInFlightMax: Int = 8
+    /// While clients are active and the quorum is near, only one paced removal is in flight, so that their commands run between two removals.
+    private static let idleInFlightMax: Int = 8
+    /// If the quorum is far, a removal is in flight for each such part of the round trip.
+    private static let spacing: TimeSpan = .milliseconds(5)
+    private static let farInFlightMax: Int = 32
     private static let clientActivity: TimeSpan = .milliseconds(50)
 
     private let node: NodeID
@@ -37,6 +55,8 @@ final class KeyExpiry {
     private var lastRequestAt: Instant = .zero
     /// As of the last `tick`.
     private var level: FeatureLevel = .replicatedSettings
+    private var isAheadReported: Bool = false
+    var onProblem: (ShardProblem) -> Void = { _ in }
 
     init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort) {
         self.node = node
@@ -52,6 +72,28 @@ final class KeyExpiry {
     var time: UInt64? { time(at: timing.now) }
 
     func time(at now: Instant) -> UInt64? { clock.time(at: now) }
+
+    var clockOffset: ClockOffset { clock.offset }
+
+    /// The time by which keys expire.
+    var shardTime: UInt64? { time.map(clock.offset.shardTime) }
+
+    /// How far the shard's time is ahead of this node's wall clock.
+    var leadMilliseconds: Int64? { shardTime.map { Int64(clamping: $0) - Int64(clamping: timing.stamp.rawValue) } }
+
+    private func wallTime() -> GroupClock.WallTime {
+        clock.note(wallClock: timing.stamp, of: node, at: timing.now)
+        return term.electorate.map { clock.wallTime(by: $0, at: timing.now) } ?? .unknown
+    }
+
+    private func reportLead() {
+        guard let shardTime, case .agreed(let wall) = wallTime() else { return }
+        let lead: Int64 = Int64(clamping: shardTime) - Int64(clamping: wall)
+        if lead < ClockReset.toleratedMilliseconds / 2 { isAheadReported = false }
+        guard lead > ClockReset.toleratedMilliseconds, !isAheadReported else { return }
+        isAheadReported = true
+        onProblem(.clockAhead(milliseconds: lead))
+    }
 
     /// Heartbeats carry the group's time. Their replies and promises carry the sender's wall clock.
     func addingClock(to envelope: Envelope) -> Envelope {
@@ -83,25 +125,39 @@ final class KeyExpiry {
 
     /// The group's time at which the next search is due. Nil while the search waits for an event.
     private var searchDueAt: UInt64? {
-        let inFlightMax = timing.now - lastRequestAt < Self.clientActivity ? 1 : Self.removalsInFlightMax
-        return term.isSearching || term.removalsInFlight >= inFlightMax ? nil : term.searchesFromStart ? 0 : term.nextExpiry
+        guard term.search == nil, term.hasDebt || hasPacedRoom else { return nil }
+        return term.searchesFromStart ? 0 : term.nextExpiry
+    }
+
+    private var hasPacedRoom: Bool {
+        let nearCount: Int = timing.now - lastRequestAt < Self.clientActivity ? 1 : Self.idleInFlightMax
+        if term.pacedInFlight < nearCount { return true }
+        // Further removals would only pile up in the queue.
+        guard let roundTrip = term.farRoundTrip, proposals.count == 0 else { return false }
+        return term.pacedInFlight < min(Int(roundTrip.nanoseconds / Self.spacing.nanoseconds), Self.farInFlightMax)
     }
 
     /// Corrects the leader's time and asks the table for expired keys, as far as either is due.
-    func tick(under ballot: Ballot, at level: FeatureLevel, electorate: () -> Electorate?) {
+    func tick(under ballot: Ballot, at level: FeatureLevel, farRoundTrip: @autoclosure () -> TimeSpan?, electorate: () -> Electorate?) {
         self.level = level
         let isNew = term.ballot != ballot
         if isNew { term = Term(ballot: ballot) }
         let now = timing.now
         // Without the time the leader can't propose removals, and the next time may be earlier. So reported keys may be left.
-        if clock.time(at: now) == nil { (term.searchesFromStart, term.removalsInFlight) = (true, 0) }
+        if clock.time(at: now) == nil {
+            term.searchesFromStart = true
+            (term.removals, term.pacedInFlight) = ([], 0)
+        }
         if isNew || clock.isCorrectionDue(at: now), let electorate = electorate() {
             clock.note(wallClock: timing.stamp, of: node, at: now)
             clock.correct(by: electorate, at: now)
+            (term.electorate, term.farRoundTrip) = (electorate, farRoundTrip())
+            reportLead()
         }
         guard let time = clock.time(at: now), let dueAt = searchDueAt, dueAt <= time else { return }
-        table.findExpired(at: time, fromStart: term.searchesFromStart)
-        (term.isSearching, term.searchesFromStart, term.searchedAt) = (true, false, time)
+        let search: Search = hasPacedRoom ? .paced : .debt
+        table.findExpired(at: time, fromStart: term.searchesFromStart, onlyDebt: search == .debt)
+        (term.search, term.searchesFromStart, term.searchedAt) = (search, false, time)
     }
 
     /// The next moment at which `tick` has something to do.
@@ -113,20 +169,31 @@ final class KeyExpiry {
     }
 
     func received(_ report: TableExpiry, isLeader: Bool) {
+        if report.clockOffset.milliseconds > clock.offset.milliseconds { clock.offset = report.clockOffset }
+        let isLogAhead: Bool = report.time > time ?? .max
         clock.reaches(report.time, at: timing.now)
-        term.nextExpiry = report.next
+        if isLeader, isLogAhead { reportLead() }
+        (term.nextExpiry, term.hasDebt) = (report.next, report.hasDebt)
         guard let expired = report.expired else { return }
-        term.isSearching = false
-        guard !expired.isEmpty else { return }
-        term.removalsInFlight += 1
-        if isLeader { logTime(removing: expired) }
+        let search: Search? = term.search.take()
+        guard isLeader, !expired.isEmpty else { return }
+        propose(removals: ExpiryWork.entries(of: expired, fieldCounts: report.fieldCounts), isPaced: search == .paced)
+    }
+
+    private func propose(removals: [[Key]], isPaced: Bool) {
+        // A correction may have set the time back since the search. The keys would then stay, and the table names each only once.
+        guard let time = time.map({ max($0, term.searchedAt) }) else { return }
+        let count: Int = removals.reduce(0) { $0 + propose(removing: $1, at: time) }
+        term.removals += repeatElement(false, count: count - 1)
+        term.removals.append(isPaced)
+        if isPaced { term.pacedInFlight += 1 }
     }
 
     /// The keys that this replica has removed since its start, because they had expired.
     private(set) var removedCount: Int64 = 0
 
     func removalApplied(_ outcome: Outcome) {
-        term.removalsInFlight = max(0, term.removalsInFlight - 1)
+        if term.removals.popFirst() == true { term.pacedInFlight -= 1 }
         if case .integer(let count) = outcome { removedCount += count }
     }
 
@@ -138,8 +205,9 @@ final class KeyExpiry {
         let needsTime = SessionCommand.needsTime(command)
         guard needsTime || term.nextExpiry != nil else { return true }
         guard let time else { return !needsTime }
+        if SessionCommand.isClockReset(command), !addWallTime(to: &command) { return false }
         // The command may depend on a key that has expired since the logged time.
-        if let next = term.nextExpiry, term.loggedTime < max(next, 1), next <= time { logTime(removing: []) }
+        if let next = term.nextExpiry, term.loggedTime < max(next, 1), next <= time { log(time) }
         if needsTime {
             Corrections.apply(to: &command, atLevel: level.rawValue)
             SessionCommand.write(time: time, into: &command)
@@ -149,15 +217,28 @@ final class KeyExpiry {
     }
 
     /// A read waits until the log has reached the group's time.
-    func logTimeForRead() { if let time, term.loggedTime < time { logTime(removing: []) } }
+    func logTimeForRead() { if let time, term.loggedTime < time { log(time) } }
 
-    private func logTime(removing keys: [[UInt8]]) {
-        guard var time else { return }
-        // A correction may have set the time back since the search. The keys would then stay, and the table names each only once.
-        if !keys.isEmpty { time = max(time, term.searchedAt) }
+    /// Returns false until the leader knows the log's time, and has recent readings of the wall clocks.
+    private func addWallTime(to command: inout [UInt8]) -> Bool {
+        switch wallTime() {
+        case .unknown: return false
+        case .disputed: SessionCommand.write(wallTime: 0, into: &command)
+        case .agreed(let wall): SessionCommand.write(wallTime: wall, into: &command)
+        }
+        return term.nextExpiry != 0
+    }
+
+    private func log(_ time: UInt64) {
+        if proposals.updateTimeOfLast(to: time) { term.loggedTime = max(term.loggedTime, time) } else { propose(removing: [], at: time) }
+    }
+
+    /// Returns the number of entries.
+    @discardableResult private func propose(removing keys: [Key], at time: UInt64) -> Int {
         term.loggedTime = max(term.loggedTime, time)
-        if keys.isEmpty, proposals.updateTimeOfLast(to: time) { return }
-        for command in limits.removals(of: keys, at: time, level: level) { proposals.addOwn(command, of: node) }
+        let commands: [[UInt8]] = limits.removals(of: keys, at: time, level: level)
+        for command in commands { proposals.addOwn(command, of: node) }
         timing.requestIteration()
+        return commands.count
     }
 }

@@ -52,7 +52,8 @@ package protocol TablePort: AnyObject {
     /// Asks for keys that have expired at this time, for the leader to have them deleted; answered by `expiry`. Each key is named once.
     /// From the first such call on, `expiry` also reports a key that expires earlier than was said last.
     /// With `fromStart` the table names earlier keys again. Each new ballot needs that, since the last one may not have deleted them.
-    func findExpired(at time: UInt64, fromStart: Bool)
+    /// The table names keys for its debt (`ExpiryWork`), and without `onlyDebt` for one entry more.
+    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool)
     /// Whether `applied` has to say which keys the commands have changed.
     func reportChanges(_ isWanted: Bool)
     /// Asks for the hash that the table's rows had at this slot; answered by `rowsHashed`, in the order of the questions.
@@ -93,7 +94,7 @@ package struct ReadTime: Hashable, Sendable {
     }
 }
 
-/// What a leader has to know of keys that expire.
+/// What a leader has to know of keys that expire. Its times are the group's.
 package struct TableExpiry: Hashable, Sendable {
     /// The log's time.
     package let time: UInt64
@@ -101,6 +102,11 @@ package struct TableExpiry: Hashable, Sendable {
     package let next: UInt64?
     /// Nil unless this answers `findExpired`.
     package let expired: [[UInt8]]?
+    /// For the hashes among `expired`: how many of their fields are to be removed.
+    package var fieldCounts: [Key: Int] = [:]
+    /// Writes have caused a debt that the next search pays.
+    package var hasDebt: Bool = false
+    package var clockOffset: ClockOffset = .zero
 
     package init(time: UInt64, next: UInt64?, expired: [[UInt8]]?) {
         self.time = time

@@ -123,6 +123,7 @@ final class Replica {
             step(.longCommandComes(byteCount: command.count))
             network.flush()
         }
+        if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
         var command = command
         if call == nil {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
@@ -164,6 +165,7 @@ final class Replica {
     }
 
     var isQuorumNear: Bool { pacing.isQuorumNear(in: group, at: timing.now) }
+    private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : pacing.shortestRoundTrip }
 
     /// These commands were never proposed, so the refusal is definite.
     func refuse(_ refused: [Proposal]) {
@@ -411,13 +413,11 @@ final class Replica {
             updateLease()
             if !isFresh { retryLocked() }
         }
-        if let ballot = status.leads, steps.isWanted,
-            steps.takeStep(under: ballot, behind: proposals, farRoundTrip: isQuorumNear ? nil : pacing.shortestRoundTrip)
-        {
-            proposeOwn(.step(workMax: steps.work.max))
+        if let ballot = status.leads, steps.isWanted, steps.takeStep(under: ballot, behind: proposals, farRoundTrip: farRoundTrip) {
+            proposeOwn(.step(workMax: steps.work.max, unlocksFlushes: status.level >= .fourth))
         }
         if let ballot = status.leads, status.level >= .replicatedSettings {
-            expiry.tick(under: ballot, at: status.level) { group.configuration.map { Electorate($0.members) } }
+            expiry.tick(under: ballot, at: status.level, farRoundTrip: farRoundTrip) { group.configuration.map { Electorate($0.members) } }
         }
         if !log.isCommitting { proposeGathered() }
         if timing.now >= status.deadline {

@@ -54,6 +54,8 @@ package struct ShardReport: Hashable, Sendable {
     /// Keys that a leader sends to other shards.
     package let keyMoves: [KeyMoveProgress]
     package let transactions: [OverdueTransaction]
+    /// How far the shard's time is ahead of this node's wall clock. Nil unless the replica has a recent table, which knows of clock resets.
+    package let clockLeadMilliseconds: Int64?
 
     init(
         _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
@@ -93,13 +95,15 @@ package struct ShardReport: Hashable, Sendable {
         let isAwaiting = group.awaitsSnapshot != nil
         fetching = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
         newestSnapshot = snapshots.newest
+        let isRecent: Bool = role == .leader || staleness.map { $0 < .milliseconds(10_000) } ?? false
+        clockLeadMilliseconds = isRecent && !replica.isWitness && !isAwaiting ? replica.expiry.leadMilliseconds : nil
         peers = group.peerProgress
         level = group.level
         alpha = group.settings.alpha
     }
 }
 
-/// A problem with tables or snapshots that an operator should know of. The group's own notices are separate.
+/// A problem with tables, snapshots or time that an operator should know of. The group's own notices are separate.
 package enum ShardProblem: Hashable, Sendable {
     /// A node's table differs from those of a quorum.
     case differs(NodeID, at: Slot)
@@ -110,4 +114,6 @@ package enum ShardProblem: Hashable, Sendable {
     case snapshotRefused(Slot, String)
     /// A node needs a snapshot, and its program can't read those of this node.
     case tooOldForSnapshot(NodeID)
+    /// The shard's time is ahead of a quorum's wall clocks.
+    case clockAhead(milliseconds: Int64)
 }

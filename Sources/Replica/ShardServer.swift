@@ -87,6 +87,7 @@ package final class ShardServer: CommandExecutor {
         self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
         backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
         self.snapshots.onProblem = { [unowned self] in onProblem($0) }
+        if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = self.snapshots.onProblem }
         replica.onAnswer = { [unowned self] in
             if !watches.takes($0), !keyLists.takes($0), !backups.takes($0), blockedClients?.typeChecks.takes($0) != true { answer($0) }
         }
@@ -216,8 +217,7 @@ package final class ShardServer: CommandExecutor {
         case .tableDurable(let slot):
             replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots + backups.neededSlots, of: replica.group, at: timing.now)
         case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
-            .expiry, .roomChanged,
-            .snapshotInstalled:
+            .expiry, .roomChanged, .snapshotInstalled:
             break
         }
         deliverLocal()
@@ -411,7 +411,7 @@ package final class ShardServer: CommandExecutor {
                 // The table has to report changes from a sender's first read on.
                 if isLocal { updateChangeReporting() }
                 execute(command, isLocal: isLocal, completion: completion)
-            }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.time ?? 0 },
+            }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
             // Blocked clients have to move to the new shard, and no change of a key would wake them.
             keysHaveLeft: { [weak self] in self?.blockedClients?.changed(nil) }, transactions: transactions)
         return KeySenders(settings, host, timing)

@@ -33,6 +33,8 @@ package enum AdministrationRequest: Hashable, Sendable {
     case decide(shard: String, TransactionID, commits: Bool)
     /// Gives a shard that was added the libraries of the others. Answered by `done` once it has them, and by `progress` until then.
     case copyLibraries(shard: String)
+    /// Sets the time of every shard back that is ahead of the wall clocks; answered by `count`, of those shards.
+    case resetClocks
     /// Concerns the whole node.
     case node(NodeRequest)
 }
@@ -84,6 +86,7 @@ extension Router {
         case .trust(let shard, let name): withNodes([name], completion) { administer(shard, .trust($0[0]), completion) }
         case .setMembers(let shard, let names): withNodes(names, completion) { administer(shard, .setMembers($0), completion) }
         case .decide(let shard, let id, let commits): administer(shard, .decide(id, commits: commits), completion)
+        case .resetClocks: resetClocks(completion: completion)
         case .takeKeys(let shard): askSource(of: shard, completion) { .giveKeys(.split(to: $0.rawValue)) }
         case .callOff(let shard): askSource(of: shard, completion) { .callOff(split: $0) }
         case .merge(let shard):

@@ -20,6 +20,7 @@ package struct MemoryRows: Rows, Sendable {
     /// Only for lookups. Its order changes from run to run, so nothing iterates over it.
     private var ids: [[UInt8]: UInt64] = [:]
     private var elements: [UInt64: SortedMap] = [:]
+    private var flushed: FlushedRows = FlushedRows()
 
     package init() {}
 
@@ -30,6 +31,8 @@ package struct MemoryRows: Rows, Sendable {
     package mutating func advance(to time: UInt64) { self.time = max(self.time, time) }
 
     package mutating func forgetTime() { time = 0 }
+
+    package mutating func hide(_ flushed: FlushedRows) { self.flushed = flushed }
 
     package func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let row = existing(key) else { return nil }
@@ -51,7 +54,7 @@ package struct MemoryRows: Rows, Sendable {
         var keyExpiresAt: UInt64? = if case .at(let instant) = expiry { instant } else { nil }
         let kind = content.kind
         if let index = self.index(of: key) {
-            if isDue(rows[index].keyExpiresAt, at: time) || rows[index].kind != kind {
+            if isGone(rows[index]) || rows[index].kind != kind {
                 _ = remove(key)
             } else {
                 if expiry == .unchanged { keyExpiresAt = rows[index].keyExpiresAt }
@@ -77,7 +80,7 @@ package struct MemoryRows: Rows, Sendable {
     }
 
     private mutating func removeRow(_ key: [UInt8], _ index: Int) -> Bool {
-        let existed = !isDue(rows[index].keyExpiresAt, at: time)
+        let existed = !isGone(rows[index])
         others.add(-1, of: key)
         ids[key] = nil
         rows.remove(at: index)
@@ -91,7 +94,9 @@ package struct MemoryRows: Rows, Sendable {
         others = OtherDatabases()
     }
 
-    private func existing(_ key: [UInt8]) -> Row? { row(of: key).flatMap { isDue($0.keyExpiresAt, at: time) ? nil : $0 } }
+    private func existing(_ key: [UInt8]) -> Row? { row(of: key).flatMap { isGone($0) ? nil : $0 } }
+
+    private func isGone(_ row: Row) -> Bool { isDue(row.keyExpiresAt, at: time) || flushed.contains(row.id, of: row.key) }
 
     package func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: [UInt8])] {
         guard id < largestID else { return [] }

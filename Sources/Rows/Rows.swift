@@ -9,7 +9,7 @@ package let scanCountMax: Int = 4096
 ///
 /// A key whose time has come does not exist any more, though its row stays until `remove` is called for it.
 package protocol ReadableRows {
-    /// The log's time, in milliseconds since 1970. It never goes back.
+    /// The log's time, in milliseconds since 1970. It goes back only together with all expiry times (`ClockReset`).
     var time: UInt64 { get }
     /// Throws `WrongKind` if the key has a collection.
     func value(of key: [UInt8]) throws -> [UInt8]?
@@ -51,6 +51,8 @@ package protocol Rows: ReadableRows {
     mutating func removeAll()
     /// Removes the rows of one database.
     mutating func removeAll(in database: Database) throws
+    /// These rows count as expired, in place of those of the last call.
+    mutating func hide(_ flushed: FlushedRows)
 
     /// Writes a collection's row as the other `put` does. If the key exists, it has this collection already.
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws
@@ -65,6 +67,12 @@ package protocol Rows: ReadableRows {
 }
 
 extension Rows {
+    /// Unlike `advance`, this may set the time back.
+    package mutating func setTime(to time: UInt64) {
+        forgetTime()
+        advance(to: time)
+    }
+
     /// Writes a value that never expires.
     package mutating func put(_ key: [UInt8], _ value: [UInt8], slot: UInt64) throws { try put(key, value, expiry: .never, slot: slot) }
 

@@ -31,6 +31,8 @@ package struct StagedRows: Rows {
     /// The log's time is that of the whole transaction.
     package mutating func advance(to time: UInt64) {}
     package mutating func forgetTime() {}
+    /// No step of a flush is staged.
+    package mutating func hide(_ flushed: FlushedRows) {}
 
     package func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let index = changes.index(of: key) else {

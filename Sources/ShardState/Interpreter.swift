@@ -6,6 +6,8 @@ struct Interpreter: Hashable, Sendable {
     private(set) var libraries: FunctionLibraries
     private(set) var transfers: KeyTransfers
     var absentKeys: AbsentKeys
+    /// After a clock reset, a script or a coordinator may still come with a time from before it.
+    var wasClockReset: Bool = false
     /// Every replica of a shard must have the same.
     private let valueBytesMax: Int
     // Replicas of release 0.2.0 must get the same result from an entry that they can read. So the entry itself says which rules hold
@@ -69,8 +71,8 @@ struct Interpreter: Hashable, Sendable {
         case .removeExpired(let keys):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
         case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ transfers.slotsBefore, in: rows)
-        // `StateMachine` has carried out the first four, and the owner of the table compares the hashes.
-        case .openSession, .keepSession, .step, .twoPhase, .compareTables, .compareRows: return .done
+        // `StateMachine` has carried out the first five, and the owner of the table compares the hashes.
+        case .openSession, .keepSession, .step, .resetClock, .twoPhase, .compareTables, .compareRows: return .done
         }
     }
 
@@ -284,6 +286,7 @@ struct Interpreter: Hashable, Sendable {
     }
 
     private func holds(_ premises: Premises, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
+        if wasClockReset, premises.time > rows.time { return false }
         for (query, digest) in [(Query.keySet, premises.keySet), (Query.libraries, premises.libraries)] {
             if let digest, try Premises.digest(of: answer(query, from: rows)) != digest { return false }
         }

@@ -16,7 +16,11 @@ package enum Mutation: Sendable {
     /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
     case watchAbsent(keys: [Key])
     /// Carries out about this much `Work` of the deferred commands. The leader proposes it, without a session.
-    case step(workMax: UInt16)
+    /// From feature level 4 on it first `unlocksFlushes`: other commands then need not wait until the flushed rows are deleted.
+    case step(workMax: UInt16, unlocksFlushes: Bool = false)
+    /// Sets the shard's time back to `wallTime`, and answers by how many milliseconds. A client sends 0. The leader writes the time on which a
+    /// quorum's wall clocks agree, if there is one.
+    case resetClock(wallTime: UInt64)
     /// Opens the session that the command itself names. `timeToLive` is in milliseconds of the log's stamps.
     case openSession(timeToLive: UInt64)
     case keepSession
@@ -42,6 +46,8 @@ package enum Mutation: Sendable {
         case transfer = 28
         case watchAbsent = 32
         case step = 34
+        case unlockingStep = 42
+        case resetClock = 43
     }
 
     var kind: UInt8 {
@@ -54,7 +60,8 @@ package enum Mutation: Sendable {
         case .twoPhase(let step): step.kind.rawValue
         case .removeExpired: Kind.removeExpired.rawValue
         case .watchAbsent: Kind.watchAbsent.rawValue
-        case .step: Kind.step.rawValue
+        case .step(_, let unlocksFlushes): (unlocksFlushes ? Kind.unlockingStep : Kind.step).rawValue
+        case .resetClock: Kind.resetClock.rawValue
         case .openSession: Kind.openSession.rawValue
         case .keepSession: Kind.keepSession.rawValue
         case .compareTables: Kind.compareTables.rawValue
@@ -71,7 +78,9 @@ package enum Mutation: Sendable {
         case .openSession, .keepSession, .compareTables: 1
         case .procedure(let procedure): procedure.position == nil ? 2 : 3
         case .changeLibraries, .removeExpired, .compareRows: 2
-        case .watchAbsent, .step, .twoPhase: 3
+        case .watchAbsent, .twoPhase: 3
+        case .step(_, let unlocksFlushes): unlocksFlushes ? 4 : 3
+        case .resetClock: 4
         }
     }
 
@@ -82,7 +91,7 @@ package enum Mutation: Sendable {
         case .twoPhase(let step): step.keys
         case .procedure(let procedure): procedure.keys.isEmpty ? .none : .several(procedure.keys)
         case .removeExpired(let keys), .watchAbsent(let keys): .several(keys)
-        case .changeLibraries, .transfer, .step, .openSession, .keepSession, .compareTables, .compareRows: .none
+        case .changeLibraries, .transfer, .step, .resetClock, .openSession, .keepSession, .compareTables, .compareRows: .none
         }
     }
 
@@ -94,7 +103,7 @@ package enum Mutation: Sendable {
         case .twoPhase(let step): step.firstKey
         case .procedure(let procedure): procedure.keys.first ?? []
         case .removeExpired(let keys): keys.first ?? []
-        case .changeLibraries, .transfer, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: []
+        case .changeLibraries, .transfer, .watchAbsent, .step, .resetClock, .openSession, .keepSession, .compareTables, .compareRows: []
         }
     }
 
@@ -109,7 +118,7 @@ package enum Mutation: Sendable {
         case .twoPhase(let step): step.needsRoom
         case .procedure, .changeLibraries: true
         case .transfer(let command): command.needsRoom
-        case .removeExpired, .watchAbsent, .step, .openSession, .keepSession, .compareTables, .compareRows: false
+        case .removeExpired, .watchAbsent, .step, .resetClock, .openSession, .keepSession, .compareTables, .compareRows: false
         }
     }
 
@@ -134,7 +143,8 @@ package enum Mutation: Sendable {
             return last.map { Mutation.write($0).events(of: key, isRemoved: isRemoved) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
         // Keys that move to another shard stay as they are for clients. The others change no keys.
-        case .transfer, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .openSession, .keepSession, .compareTables,
+        case .transfer, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .openSession, .keepSession,
+            .compareTables,
             .compareRows:
             return []
         }
@@ -150,7 +160,7 @@ package enum Mutation: Sendable {
         case .transfer(let command): command.byteCount
         case .twoPhase(let step): step.byteCount
         case .removeExpired(let keys), .watchAbsent(let keys): keys.reduce(13) { $0 + $1.count + 3 }
-        case .openSession, .keepSession, .compareTables, .compareRows, .step: 16
+        case .openSession, .keepSession, .compareTables, .compareRows, .step, .resetClock: 16
         }
     }
 
@@ -169,7 +179,8 @@ package enum Mutation: Sendable {
         case .watchAbsent(let keys): writer.write(list: keys)
         case .openSession(let timeToLive): writer.write(timeToLive)
         case .keepSession: break
-        case .step(let workMax): writer.write(workMax)
+        case .step(let workMax, _): writer.write(workMax)
+        case .resetClock(let wallTime): writer.write(wallTime)
         case .compareTables(let slot, let hash), .compareRows(let slot, let hash):
             writer.write(slot)
             writer.write(hash)
@@ -197,6 +208,8 @@ package enum Mutation: Sendable {
         case .openSession: self = .openSession(timeToLive: try reader.read())
         case .keepSession: self = .keepSession
         case .step: self = .step(workMax: try reader.read())
+        case .unlockingStep: self = .step(workMax: try reader.read(), unlocksFlushes: true)
+        case .resetClock: self = .resetClock(wallTime: try reader.read())
         case .compareTables: self = .compareTables(slot: try reader.read(), hash: try reader.read())
         case .compareRows: self = .compareRows(slot: try reader.read(), hash: try reader.read())
         }
@@ -226,7 +239,8 @@ extension Mutation: Hashable {
         case (.compareTables(let a, let b), .compareTables(let c, let d)), (.compareRows(let a, let b), .compareRows(let c, let d)):
             (a, b) == (c, d)
         case (.keepSession, .keepSession): true
-        case (.step(let left), .step(let right)): left == right
+        case (.step(let a, let b), .step(let c, let d)): (a, b) == (c, d)
+        case (.resetClock(let left), .resetClock(let right)): left == right
         default: false
         }
     }

@@ -7,7 +7,7 @@ import Rows
 /// Such a transaction is applied as of the script's time. If a condition fails, its session keeps no outcome, so the commands that were sent
 /// after it fail too, and all are sent again in their order.
 package struct Premises: Hashable, Sendable {
-    /// The group's time when the script began, in milliseconds since 1970.
+    /// The shard's time when the script began, in milliseconds since 1970.
     package let time: UInt64
     /// The digest of the answer to `Query.keySet`, if the script has listed or counted keys.
     package var keySet: UInt64?

@@ -163,6 +163,15 @@ extension SessionCommand: ByteForm {
     /// Whether it is a step of a split or a merge.
     package static func isTransfer(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.transfer.rawValue }
 
+    /// Whether the leader has to write the time of the wall clocks into the command.
+    package static func isClockReset(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.resetClock.rawValue }
+
+    /// Requires that `isClockReset`, and that the command has no limits yet.
+    package static func write(wallTime: UInt64, into bytes: inout [UInt8]) {
+        let end: Int = bytes.count - timeByteCount
+        withUnsafeBytes(of: wallTime.littleEndian) { bytes.replaceSubrange(end - $0.count..<end, with: $0) }
+    }
+
     /// Whether the leader has to write the group's time into the command before it proposes it.
     package static func needsTime(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && hasTime(kind: bytes[1]) }
 
@@ -203,6 +212,6 @@ extension SessionCommand: ByteForm {
 
     /// Nil for the kind of a client's write.
     private static func hasTimeAndSteps(ownKind kind: UInt8) -> Bool? {
-        hasAnswerLimit(kind: kind) ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired }
+        hasAnswerLimit(kind: kind) ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired || $0 == .resetClock }
     }
 }

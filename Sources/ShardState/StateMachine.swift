@@ -23,11 +23,13 @@ package struct StateMachine: Hashable, Sendable {
     ) {
         (self.sessions, self.deferred) = (sessions, deferred)
         interpreter = Interpreter(libraries: libraries, transfers: transfers, absentKeys: absentKeys, valueBytesMax: valueBytesMax)
+        interpreter.wasClockReset = deferred.clockOffset != .zero
     }
 
     package var libraries: FunctionLibraries { interpreter.libraries }
     package var transfers: KeyTransfers { interpreter.transfers }
     package var absentKeys: AbsentKeys { interpreter.absentKeys }
+    package var clockOffset: ClockOffset { deferred.clockOffset }
 
     /// The sessions that changed since the last call. They have to be written in the same transaction as the rows.
     package mutating func takeSessionChanges() -> SessionChanges { sessions.takeChanges() }
@@ -40,11 +42,16 @@ package struct StateMachine: Hashable, Sendable {
     package mutating func apply<Base: Rows>(
         _ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout Base, report: (Turn, inout Base) throws -> Void = { _, _ in }
     ) throws -> Outcome {
-        rows.advance(to: command.time)
+        rows.advance(to: clockOffset.shardTime(of: command.time))
         if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
         // The leader proposes these three without a session.
         switch command.mutation {
-        case .step(let workMax):
+        case .step(let workMax, let unlocksFlushes):
+            if unlocksFlushes, deferred.unlockFlushes(lastID: rows.largestID) {
+                rows.hide(deferred.flushedRows)
+                // This wakes the scripts that have met the lock.
+                try report(.finished(command.id, .done), &rows)
+            }
             try step(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
             return .done
         case .removeExpired(let keys): return try removeExpired(keys, command, slot: slot, on: &rows)
@@ -67,6 +74,7 @@ package struct StateMachine: Hashable, Sendable {
     /// Nil if no deferred command is in the command's way.
     private mutating func holdBack(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
         if case .transfer(let transfer) = command.mutation { return obstacle(to: transfer).map(Outcome.failed) }
+        if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
         guard !deferred.isIdle else { return nil }
         let footprint = Footprint(.mutation(command.mutation))
         guard deferred.overlap(footprint), interpreter.serves(command.mutation) else { return nil }
@@ -75,6 +83,14 @@ package struct StateMachine: Hashable, Sendable {
         guard !deferred.parts.stall(footprint) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
+        return .failed(.deferred)
+    }
+
+    private mutating func deferClockReset(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome {
+        guard command.mutation != .resetClock(wallTime: 0) else { return .failed(.clocksDisagree) }
+        guard ClockReset.milliseconds(of: command, after: clockOffset) != 0 else { return .integer(0) }
+        guard !transfers.isMovingKeys, !deferred.hasClockReset else { return .failed(.resetBlocked) }
+        deferred.add(clockReset: DeferredCommand(command, slot: slot, CommandProgress(time: time)))
         return .failed(.deferred)
     }
 
@@ -102,6 +118,8 @@ package struct StateMachine: Hashable, Sendable {
             return deferred.parts.stall(keys) ? .undecided : .locked
         // A flush that has begun would delete the copy, and a command that lists keys must not see their count change.
         case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.useWholeDatabase ? .locked : nil
+        // A copy would mix expiry times from before and after the reset.
+        case .begin, .merge(_, .begin), .prepare: return deferred.hasClockReset ? .locked : nil
         default: return nil
         }
     }
@@ -166,7 +184,19 @@ package struct StateMachine: Hashable, Sendable {
             if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }
             return true
         }
+        let offset: ClockOffset = clockOffset
+        var finishedReset: UInt64?
+        func reset(_ next: inout DeferredCommand, by milliseconds: UInt64) throws -> Bool {
+            // The first turn only takes the lock. So a reset never ends among waiting commands that have the former time.
+            guard exchange(&next.progress.lastStep, with: slot) != 0 else { return false }
+            next.progress.write.room = workMax
+            let isDone: Bool = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)
+            try report(.wrote(next.command.mutation, slot: next.slot, isLast: isDone), &rows)
+            if isDone { finishedReset = milliseconds }
+            return try isDone && finish(next, with: .integer(Int64(clamping: milliseconds)))
+        }
         func turn(_ next: inout DeferredCommand) throws -> Bool {
+            if let milliseconds = ClockReset.milliseconds(of: next.command, after: offset) { return try reset(&next, by: milliseconds) }
             var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), room: workMax)
             let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
             // One long command is enough for a step.
@@ -175,6 +205,12 @@ package struct StateMachine: Hashable, Sendable {
             return try outcome == .failed(.deferred) || finish(next, with: outcome)
         }
         if continuesOne { try deferred.continueOne(turn) }
+        rows.hide(deferred.flushedRows)
+        if let finishedReset {
+            rows.setTime(to: rows.time - min(finishedReset, rows.time))
+            deferred.clockWasReset(by: finishedReset, to: rows.time)
+            interpreter.wasClockReset = true
+        }
         room = Self.waitingShare * workMax
         try deferred.beginWaiting { next, parts in
             guard room > 0 else { return nil }
@@ -203,7 +239,7 @@ package struct StateMachine: Hashable, Sendable {
 
     package func context(slot: UInt64 = 0, now: UInt64) -> OperationContext { interpreter.context(slot: slot, now: now) }
 
-    /// Answers from the current rows, which `DeferredCommands.lock` has to allow. Throws only the errors of `rows`. `time` is the group's, and
+    /// Answers from the current rows, which `DeferredCommands.lock` has to allow. Throws only the errors of `rows`. `time` is the shard's, and
     /// only counts for how long a key will live.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
         switch query {

@@ -63,8 +63,8 @@ struct RunOptions: ParsableArguments {
         options.omissions.loadMilliseconds = loadMilliseconds
         options.omissions.noise = withoutNoise
         options.omissions.smallLimits = usualLimits
-        options.scenario = scenario
         options.isWholeNode = wholeNode
+        options.scenario = scenario
         options.forcesWitnesses = witnesses
         if let fault, let faultNode, let faultCall { options.planned = PlannedFault(node: faultNode, call: faultCall, kind: fault) }
         return options

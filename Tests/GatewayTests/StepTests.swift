@@ -224,12 +224,12 @@ import Testing
                 }
                 while !stepped.machine.deferred.isIdle, Bool.random(using: &random) {
                     (slot, stepCount) = (slot + 1, stepCount + 1)
-                    try stepped.apply(.step(workMax: workMax), slot: slot)
+                    try stepped.apply(.step(workMax: workMax, unlocksFlushes: seed.isMultiple(of: 2)), slot: slot)
                 }
             }
             for _ in 0..<10_000 where !stepped.machine.deferred.isIdle {
                 (slot, stepCount) = (slot + 1, stepCount + 1)
-                try stepped.apply(.step(workMax: workMax), slot: slot)
+                try stepped.apply(.step(workMax: workMax, unlocksFlushes: seed.isMultiple(of: 2)), slot: slot)
             }
             for (slot, line) in lines.sorted(by: { $0.key < $1.key }) {
                 try #require(stepped.outcomes[slot] == whole.outcomes[slot], "\(line)")

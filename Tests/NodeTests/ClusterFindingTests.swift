@@ -55,6 +55,17 @@ import Testing
         #expect(try findings(reports) == [])
     }
 
+    @Test func aTimeAheadOfMostClocksIsNamed() throws {
+        func found(_ leads: Int...) throws -> [String] {
+            let reports = zip(1...3, leads).map {
+                status("dc\($0)", role: $0 == 1 ? "leader" : "follower", more: "\"clockLeadMilliseconds\": \($1),")
+            }
+            return try findings(reports)
+        }
+        #expect(try found(60_000, 3, -2) == [])
+        #expect(try found(0, 60_000, 60_010).first?.hasPrefix("warning: The time of shard1 is 60 s ahead of the nodes' clocks") == true)
+    }
+
     @Test func theWorstComesFirst() throws {
         let alone = status("dc3", role: "follower", leader: nil)
         #expect(

@@ -29,6 +29,20 @@ struct KeySenderTests {
         #expect(try move.target.elements(of: Self.key) == elements)
     }
 
+    @Test func aSplitEndsThoughOtherKeysComeFasterThanItsPasses() throws {
+        let move = try Move()
+        move.sender.start()
+        let isFinished = try move.run(steps: 60) {
+            let first = move.source.table.rows.largestID
+            // A page has 1,024 rows while keys are copied, and 500 while they are deleted.
+            let count: UInt64 = move.sender.stage == .handedOver ? 510 : 1_030
+            let pairs = (first..<first + count).map { SetStrings.Pair(key: Array("a\($0)".utf8), value: []) }
+            try move.source.run(.write(SetStrings(pairs: pairs)))
+            return move.sender.stage == .finished
+        }
+        #expect(isFinished)
+    }
+
     /// From then on nobody can write the keys until the rest is copied.
     @Test func aLargeCollectionIsCopiedBeforeItsKeyIsHandedOver() throws {
         let move = try Move()

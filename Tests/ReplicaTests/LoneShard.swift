@@ -238,7 +238,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
-    func findExpired(at time: UInt64, fromStart: Bool) {
+    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
         pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, next: nil, expired: []))) }
     }
     func hashRows(at slot: Slot) { pending.append { [unowned self] in server.completed(.rowsHashed(rowsHash)) } }

@@ -6,6 +6,7 @@ protocol StringRows: Rows {}
 extension StringRows {
     var others: OtherDatabases { OtherDatabases() }
     mutating func forgetTime() {}
+    mutating func hide(_ flushed: FlushedRows) {}
     mutating func reserveCollection() -> UInt64 { nextCollection }
     func collection(of key: [UInt8]) -> Collection? { nil }
     func element(at place: [UInt8], of collection: UInt64) -> [UInt8]? { nil }

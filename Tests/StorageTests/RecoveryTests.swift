@@ -241,10 +241,10 @@ import Testing
 
     @Test func aNewerFileIsRefused() throws {
         try fill(through: 3, applied: 3)
-        _ = try shell(replicas.ledgerPath, "PRAGMA user_version = 11; INSERT INTO migrations VALUES (11, 'V0011_x', '', '', '0.9.0')")
+        _ = try shell(replicas.ledgerPath, "PRAGMA user_version = 12; INSERT INTO migrations VALUES (12, 'V0012_x', '', '', '0.9.0')")
         let error = #expect(throws: StorageError.self) { _ = try replicas.open() }
         #expect(error?.kind == .newerVersion)
-        #expect(error?.description.contains("schema version 11, this decree knows versions up to 10") == true)
+        #expect(error?.description.contains("schema version 12, this decree knows versions up to 11") == true)
         #expect(error?.description.hasSuffix("start decree 0.9.0 or newer on it") == true)
     }
 

@@ -57,6 +57,10 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case conflict = 47
     /// A transaction across shards holds one of the keys, and its decision is overdue.
     case undecided = 48
+    /// No quorum of wall clocks agrees on the time for a clock reset.
+    case clocksDisagree = 49
+    /// A split, a merge or another reset is in the way of a clock reset.
+    case resetBlocked = 50
 
     package var errorText: String {
         switch self {
@@ -64,6 +68,8 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
         case .overflow: "ERR increment or decrement would overflow"
         case .notADecimal: "ERR value is not a valid float"
         case .notFinite: "ERR increment would produce NaN or Infinity"
+        case .clocksDisagree: "ERR the clocks of the shard's nodes differ by more than a second: nothing happened, synchronise them first"
+        case .resetBlocked: "BUSY a split, a merge or another clock reset is under way: nothing happened, try again after it"
         case .noSuchKey: "ERR no such key"
         case .keysElsewhere: "TRYAGAIN the keys are moving to another shard: nothing happened"
         case .transferOutdated: "ERR the keys have begun to move again: nothing happened"

@@ -3,14 +3,19 @@ package import Rows
 
 /// A hash has an element for each field, with its value. A field with a TTL has two more: one holds its expiry time, and one orders the fields
 /// by that time. The earliest time is the first detail of the hash, so that the leader finds due fields like due keys (see `RowContent.row`).
-private enum FieldExpiry {
+package enum FieldExpiry {
     private static let timeTag: UInt8 = 2
     private static let orderTag: UInt8 = 3
     static let all: ElementRange = ElementRange(under: [orderTag])
+    static let times: ElementRange = ElementRange(under: [timeTag])
+
+    /// Whether writing this element may give a field a TTL. An element of another kind of collection can look the same.
+    package static func mayBegin(with value: Bytes, at subkey: Bytes) -> Bool { value.isEmpty && subkey.first == orderTag }
 
     /// `field` is the subkey of the field itself.
     static func subkey(of field: Bytes) -> Bytes { [timeTag] + field.dropFirst() }
     static func order(_ time: UInt64, _ field: Bytes) -> Bytes { [orderTag] + Bytes(ordered: time) + field.dropFirst() }
+    static func field(atTime subkey: Bytes) -> Bytes { [1] + subkey.dropFirst() }
     static func field(atOrder subkey: Bytes) -> Bytes { [1] + subkey.dropFirst(9) }
     static func time(atOrder subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
     static func through(_ time: UInt64) -> ElementRange { ElementRange(from: all.lower, to: order(time &+ 1, [])) }
@@ -21,6 +26,12 @@ extension ReadableRows {
     func dueFields(of hash: Collection) throws -> Set<Bytes> {
         guard hash.kind == .hash, let first = hash.details.first, first <= time else { return [] }
         return Set(try allElements(in: FieldExpiry.through(time), of: hash).lazy.map { FieldExpiry.field(atOrder: $0.subkey) })
+    }
+
+    /// How many fields of the key have expired at `time`, up to `limit`. 0 unless the key has a hash.
+    package func dueFieldCount(of key: Key, at time: UInt64, limit: Int) throws -> Int {
+        guard try state(of: key)?.kind == .hash, let hash = try collection(of: key), isDue(hash.details.first, at: time) else { return 0 }
+        return try elements(in: FieldExpiry.through(time), of: hash, limit: limit).count
     }
 
     /// Nil if the field with this subkey has no TTL.

@@ -72,13 +72,19 @@ package struct Flush: WriteOperation {
         return .done
     }
 
+    /// The id of the last row that a flush has to delete. Nil while the flush still locks its database.
+    package static func lastRow(in progress: WriteProgress) -> UInt64? { progress.numbers.first }
+
+    package static func setLastRow(_ id: UInt64, in progress: inout WriteProgress) { progress.numbers = [id] }
+
     /// `count` is the id of the last row that it has looked at.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        guard let database, rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
-        while rows.size(of: database) > 0 {
+        let lastRow: UInt64 = Self.lastRow(in: progress) ?? .max
+        guard let database, lastRow < .max || rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
+        while rows.size(of: database) > 0, progress.count < lastRow {
             let page = try rows.keys(after: UInt64(progress.count), limit: min(progress.affordable(Self.removalWork), scanCountMax))
             guard let last = page.last else { break }
-            for row in page where Database(of: row.key) == database {
+            for row in page where row.id <= lastRow && Database(of: row.key) == database {
                 _ = try rows.remove(row.key)
                 progress.room -= Self.removalWork
             }

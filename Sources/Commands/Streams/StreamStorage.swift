@@ -28,6 +28,10 @@ extension Collection {
 enum StreamSubkey {
     static let entries: ElementRange = ElementRange(under: [1])
     static let groups: ElementRange = ElementRange(under: [2])
+    /// The consumers of all groups, and then the groups' pending entries.
+    static let consumersAndDeliveries: ElementRange = ElementRange(from: [3], to: [5])
+
+    static func isConsumer(_ subkey: Bytes) -> Bool { subkey.first == 3 }
 
     static func entry(_ id: StreamID) -> Bytes { [1] + id.bytes }
     static func group(_ group: Bytes) -> Bytes { [2] + group }

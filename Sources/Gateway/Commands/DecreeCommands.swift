@@ -82,6 +82,10 @@ enum DecreeCommands {
             "decree|replace", arity: 4, .administrative, .server, since: "7.2.0",
             "Gives a node's place in a shard's group to its newest life; asked of the shard's leader."
         ) { arguments, _, _ in .administration(.replace(shard: arguments.text(2), node: arguments.text(3))) },
+        CommandSpecification(
+            "decree|resetclock", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
+            "Sets the time of each shard back that is ahead of the nodes' clocks. Keys keep their remaining TTLs."
+        ) { _, _, _ in .administration(.resetClocks) },
         // `DECREE SNAPSHOT shard`, `DECREE SNAPSHOT READ shard slot offset`, or `DECREE SNAPSHOT SAVED milliseconds-ago`
         CommandSpecification(
             "decree|snapshot", arity: -3, .administrative, .server, since: "7.2.0", complexity: "O(N)",

@@ -147,6 +147,9 @@ struct NodeMetrics {
             "decree_shard_undecided_transactions", "Transactions across shards that have locked keys here for more than a second.",
             each { Double($0.undecidedCount ?? 0) })
         metrics.gauge(
+            "decree_shard_clock_lead_seconds", "How far the time by which keys expire is ahead of this node's clock.",
+            each { $0.clockLeadMilliseconds.map { Double($0) / 1000 } })
+        metrics.gauge(
             "decree_shard_follower_lag_slots", "Chosen slots that a follower has not acknowledged, as the leader knows it.",
             status.shards.flatMap { shard in shard.followers.map { .init(Double($0.lag), ("shard", shard.name), ("follower", $0.node)) } })
         metrics.gauge(

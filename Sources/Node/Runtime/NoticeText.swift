@@ -29,6 +29,7 @@ enum NoticeText {
             \(cluster.node(node)?.name ?? "\(node)") needs a snapshot, and its release can't read this one's: it gets one from a node of its \
             own release, or once it has been upgraded
             """
+        case .clockAhead(let lead): "the shard's time is \(ClusterStatus.effect(ofClockLead: lead)). \(ClusterStatus.clockAdvice)"
         case .snapshotRefused(let slot, let text): "the snapshot at slot \(slot) was refused, another is fetched: \(text)"
         }
     }

@@ -56,6 +56,7 @@ package struct ClusterDiagnosis {
     private var others: [ClusterFinding] {
         if hasTwoHistories { return [] }
         return status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
+            + status.clockFindings
     }
 
     // MARK: Shards

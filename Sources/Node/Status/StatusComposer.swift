@@ -36,6 +36,7 @@ package struct StatusComposer {
             var view = group.report.map { status(shard, $0) } ?? status(shard, leader: group.remoteLeader)
             view.nodes = cluster.nodes(of: shard).map(name)
             view.fileBytes = group.fileBytes
+            view.clockLeadMilliseconds = group.report?.clockLeadMilliseconds
             return view
         }
         var map = map ?? StatusDocument.Map()

@@ -126,6 +126,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var undecided: [Transaction]?
         /// Tells this group from one that a restore has made. Nil before the bootstrap, and before release 0.3.0.
         package var genesis: String?
+        /// How far the time by which keys expire is ahead of this node's wall clock. Nil without a recent table.
+        package var clockLeadMilliseconds: Int64?
         /// The keys of all databases in this replica's table, and the size of its file.
         package var keyCount: UInt64?
         package var tableBytes: UInt64?

@@ -136,6 +136,8 @@ package struct ShardChanges {
         }
         if !awaited.isEmpty, status.leader(of: move.receiver) == nil {
             line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
+        } else if move.isMerge, !move.isReported, let obstacle = status.clockObstacle(toMerging: move.source, into: move.receiver) {
+            line = obstacle
         } else if let leader = move.leader {
             switch ask(leader, [move.isMerge ? "MERGE" : "SPLIT", move.shard], Self.timeoutSeconds) {
             case .success(let reply):

@@ -20,6 +20,7 @@ enum MutationText {
         case .twoPhase(let step): text(step)
         case .openSession(let timeToLive): "open a session, for \(timeToLive) ms"
         case .keepSession: "keep the session"
+        case .resetClock: "DECREE RESETCLOCK"
         case .step: "go on with long commands"
         case .compareTables(let slot, let hash): "a quorum's tables had hash \(String(hash, radix: 16)) at slot \(slot)"
         case .compareRows(let slot, let hash): "right tables had rows with hash \(String(hash, radix: 16)) at slot \(slot)"

@@ -60,7 +60,7 @@ final class LogTail {
 
     var memory: Memory { Memory(log: log, table: table.memory) }
 
-    /// The log's time after all entries.
+    /// The group's time after all entries.
     var time: UInt64 { log.time }
 
     /// Whether a command will be carried out. A duplicate is not, and neither is a command behind one that is not.
@@ -97,7 +97,8 @@ final class LogTail {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
         case .write, .transaction, .removeExpired: mutation.isFlush ? [] : mutation.keys.all
-        case .procedure, .changeLibraries, .transfer, .twoPhase, .watchAbsent, .step, .openSession, .keepSession, .compareTables,
+        case .procedure, .changeLibraries, .transfer, .twoPhase, .watchAbsent, .step, .resetClock, .openSession, .keepSession,
+            .compareTables,
             .compareRows:
             []
         }
@@ -173,7 +174,7 @@ final class LogTail {
 
     private func stage(entryAt offset: Int, _ machine: inout StateMachine) throws {
         var rows = table
-        (rows.time, rows.stepsLeft) = (max(log.entries[offset].time, table.base.time), stepsMax)
+        (rows.time, rows.stepsLeft) = (max(machine.clockOffset.shardTime(of: log.entries[offset].time), table.base.time), stepsMax)
         defer { log.entries[offset].isTooLarge = rows.stepsLeft < 0 }
         _ = try machine.perform(log.entries[offset].command, slot: 0, on: &rows)
     }

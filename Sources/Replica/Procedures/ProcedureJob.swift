@@ -103,25 +103,26 @@ private struct Run {
     private mutating func run(_ call: ProcedureCall, number: UInt64) throws -> Verdict {
         // The forecast was wrong for it once, and might be again.
         guard moment.conflicts[call.id.session] != call.id.sequence else { return .slow }
-        let time = max(moment.time, tail.time, tail.table.base.time)
+        let offset: ClockOffset = machine.clockOffset
+        let time = max(offset.shardTime(of: max(moment.time, tail.time)), tail.table.base.time)
         guard isNext(call.id, call.previous, call.answeredBelow) else {
-            let entry = call.entry(call.noEffects(), Premises(time: time), at: .third)
+            let entry = call.entry(call.noEffects(), Premises(time: time), offset, at: .third)
             tail.append(entry, number: number, isCarriedOut: false)
             return .entry(entry.bytes)
         }
         guard let (result, rows) = try run(call.procedure, at: time, showsOnlyApplied: false) else { return .slow }
         if let reply = try reply(asRead: call.procedure, result.effects, rows) {
             tail.pass(call.id)
-            return .read(reply: reply) { [premises = rows.premises] in call.entry(result.transaction, premises, at: .third) }
+            return .read(reply: reply) { [premises = rows.premises] in call.entry(result.transaction, premises, offset, at: .third) }
         }
         // A refusal would cost the session's later commands a retry, and among them may be the deletes that make room.
         if moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
             tail.pass(call.id)
             let entry = call.entry(
-                Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Premises(time: time), at: .third)
+                Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Premises(time: time), offset, at: .third)
             return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
         }
-        let entry = call.entry(result.transaction, rows.premises, at: .third)
+        let entry = call.entry(result.transaction, rows.premises, offset, at: .third)
         tail.append(entry, number: number, isCarriedOut: true)
         // The next script will probably need these keys too.
         if rows.usesUnapplied, !result.effects.isReadOnly, let changes = result.changes { try tail.stageLast(changes) }

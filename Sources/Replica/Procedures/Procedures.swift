@@ -71,7 +71,8 @@ final class Procedures {
         guard let name = procedure.name, readers.contains(name), let quick = port.quick, let time = replica.timeForReadAtOnce, time.time > 0
         else { return nil }
         return table.readAtOnce(at: time) { applied, machine in
-            let rows = QuickRows(over: applied, machine, at: max(time.time, applied.time), stepsMax: min(stepsMax, Self.stepsAtOnceMax))
+            let now: UInt64 = max(machine.clockOffset.shardTime(of: time.time), applied.time)
+            let rows = QuickRows(over: applied, machine, at: now, stepsMax: min(stepsMax, Self.stepsAtOnceMax))
             guard let result = quick.run(procedure, rows: rows), rows.failure == nil, !result.isStopped, result.effects.isReadOnly,
                 !rows.usesExpiry
             else {

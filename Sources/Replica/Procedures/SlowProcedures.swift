@@ -24,6 +24,8 @@ final class SlowProcedures {
     /// At most one of each session.
     private var waiting: Deque<Waiting> = []
     private var running: ProcedureView?
+    /// The offset under which the last run got its time. A clock reset may end during the run.
+    private var clockOffset: ClockOffset = .zero
     private var lockedOut: LockedOutProcedures
     /// Whether a deferred command has finished during the present run.
     private var wereKeysFreed: Bool = false
@@ -105,7 +107,8 @@ final class SlowProcedures {
     func runNext() {
         while running == nil, let next = waiting.first {
             let call = next.call
-            guard let time = replica.expiry.time else {
+            clockOffset = replica.expiry.clockOffset
+            guard let time = replica.expiry.shardTime else {
                 refuse(waiting.removeFirst().call)
                 continue
             }
@@ -181,7 +184,7 @@ final class SlowProcedures {
     }
 
     private func propose(_ result: ProcedureResult, for call: ProcedureCall, _ premises: Premises) {
-        let (id, entry) = (call.id, call.entry(result.transaction, premises, at: replica.status.level).bytes)
+        let (id, entry) = (call.id, call.entry(result.transaction, premises, clockOffset, at: replica.status.level).bytes)
         if let refusal = replica.refusal(of: entry) { return refuse(call, refusal) }
         awaitedKeys[id] = nil
         replica.sessions.logged(id.sequence, of: id.session)

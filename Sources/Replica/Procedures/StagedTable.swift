@@ -150,4 +150,5 @@ final class StagedTable: Rows {
     func advance(to time: UInt64) {}
     func forgetTime() {}
     func removeAll() {}
+    func hide(_ flushed: FlushedRows) {}
 }

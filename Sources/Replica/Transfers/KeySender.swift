@@ -50,6 +50,7 @@ package final class KeySender {
 
     /// Keys of rows with higher ids have not been looked at yet. Nil once all have been.
     private var scannedUpTo: UInt64?
+    private let pass: RowPass = RowPass()
     /// Keys that the scan has found.
     private var unread: Deque<[UInt8]> = []
     private var changedKeys: UniqueQueue<[UInt8]> = UniqueQueue()
@@ -259,7 +260,7 @@ package final class KeySender {
     /// The receiver of a merge has yet to delete what earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
         guard access.isMerge else { return copyLibraries { [self] in nextStep() } }
-        writeToReceiver(.clear(attempt: attempt, after: id)) { [self] outcome in
+        writeToReceiver(.clear(attempt: attempt, after: pass.position(after: id, access.readReceiver))) { [self] outcome in
             guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }
             if next == 0 { nextStep() } else { beginCopy(clearingAfter: UInt64(clamping: next)) }
         }
@@ -321,7 +322,7 @@ package final class KeySender {
     }
 
     private func scan(after id: UInt64) {
-        read(.scan(after: id, count: Self.scannedAtOnce, pattern: nil, in: nil)) { [self] outcome in
+        read(.scan(after: pass.position(after: id, access.read), count: Self.scannedAtOnce, pattern: nil, in: nil)) { [self] outcome in
             guard case .page(let next, let found) = outcome else { return retryLater() }
             scannedUpTo = next == 0 ? nil : next
             unread += found.filter { keys.contains($0) && !changedKeys.contains($0) }
@@ -363,7 +364,7 @@ package final class KeySender {
     private func removeRows(after id: UInt64) {
         stage = .handedOver
         resetAttempt()
-        write(.remove(receiver: receiver.id.rawValue, after: id)) { [self] outcome in
+        write(.remove(receiver: receiver.id.rawValue, after: pass.position(after: id, access.read))) { [self] outcome in
             guard case .integer(let next) = outcome else { return retryLater() }
             guard next == 0 else { return removeRows(after: UInt64(clamping: next)) }
             stage = .finished

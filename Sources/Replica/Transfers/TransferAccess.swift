@@ -31,5 +31,7 @@ package struct TransferAccess {
 
     func writeToReceiver(_ step: TransferCommand, completion: @escaping Completion) { receiver(.mutation(mutation(step)), completion) }
 
+    func readReceiver(_ query: Query, completion: @escaping Completion) { receiver(.query(query), completion) }
+
     private func mutation(_ step: TransferCommand) -> Mutation { .transfer(mergedShard.map { .merge(of: $0, step) } ?? step) }
 }

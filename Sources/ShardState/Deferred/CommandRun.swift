@@ -19,7 +19,7 @@ struct CommandRun {
     ) throws -> Outcome? {
         let (now, isFirst) = (rows.time, exchange(&progress.lastStep, with: step) == 0)
         defer { rows.advance(to: now) }
-        Self.setTime(of: &rows, to: progress.time)
+        rows.setTime(to: progress.time)
         if isFirst, let outcome = try performIfShort(&interpreter, on: &rows, report: report) {
             if step != slot { try report(.wrote(command.mutation, slot: slot, isLast: true), &rows) }
             return outcome
@@ -35,11 +35,6 @@ struct CommandRun {
         case .transaction(let transaction): return try proceed(transaction, &interpreter, on: &rows, report: report)
         default: preconditionFailure("only writes and transactions take steps")
         }
-    }
-
-    private static func setTime(of rows: inout some Rows, to time: UInt64) {
-        rows.forgetTime()
-        rows.advance(to: time)
     }
 
     /// Nil for a write, which finds out by itself whether it is short.

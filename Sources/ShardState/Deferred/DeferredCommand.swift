@@ -6,7 +6,7 @@ import Rows
 struct DeferredCommand: Sendable {
     let slot: UInt64
     let command: SessionCommand
-    let footprint: Footprint
+    private(set) var footprint: Footprint
     /// Of the command's byte form. It may be long, and never changes.
     let checksum: UInt64
     var progress: CommandProgress
@@ -15,7 +15,34 @@ struct DeferredCommand: Sendable {
         (self.command, self.slot, self.progress) = (command, slot, progress)
         self.footprint = footprint ?? Footprint(.mutation(command.mutation))
         self.checksum = checksum ?? Checksum.of(command.bytes)
+        if let flushed = flushedRows { self.footprint = Footprint(deletingRowsOf: flushed.database) }
     }
+
+    /// The database of a flush that is all that a running command has left to do.
+    private var finalFlush: Database? {
+        guard progress.lastStep != 0 else { return nil }
+        switch command.mutation {
+        case .write(let write): return (write.operation as? Flush)?.database
+        case .transaction(let transaction) where progress.doneCount == transaction.commands.count - 1:
+            return (transaction.commands[progress.doneCount].operation as? Flush)?.database
+        default: return nil
+        }
+    }
+
+    /// The rows that an unlocked flush deletes.
+    var flushedRows: (database: Database, lastID: UInt64)? {
+        finalFlush.flatMap { database in Flush.lastRow(in: progress.write).map { (database, $0) } }
+    }
+
+    /// Lets a flush take effect at once, on the rows up to `lastID`. Returns false unless the command is a flush that had its lock.
+    mutating func unlockFlush(lastID: UInt64) -> Bool {
+        guard let database = finalFlush, flushedRows == nil else { return false }
+        Flush.setLastRow(lastID, in: &progress.write)
+        footprint = Footprint(deletingRowsOf: database)
+        return true
+    }
+
+    var isClockReset: Bool { if case .resetClock = command.mutation { true } else { false } }
 
     /// The key of a command that only adds elements.
     var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }

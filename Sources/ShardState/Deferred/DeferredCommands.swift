@@ -14,7 +14,8 @@ package struct DeferredCommands: Sendable {
         package let bytes: Bytes?
     }
 
-    private enum Part: UInt64 { case command, progress, outcome }
+    /// The clock offset has the slot 0.
+    private enum Part: UInt64 { case command, progress, outcome, clockOffset }
 
     /// More than the gateways of eight nodes admit.
     private static let countMax: Int = 49_152
@@ -31,6 +32,8 @@ package struct DeferredCommands: Sendable {
     var outcomes: DeferredOutcomes = DeferredOutcomes()
     /// Commands wait for their locks as they do for running commands.
     package var parts: TransactionParts = TransactionParts()
+    /// The sum of all finished clock resets.
+    package private(set) var clockOffset: ClockOffset = .zero
 
     package init() {}
 
@@ -40,6 +43,38 @@ package struct DeferredCommands: Sendable {
 
     /// Collections that are being built, and have no key yet.
     package var drafts: [Collection] { running.compactMap(\.progress.write.draft) }
+
+    // MARK: Flushes
+
+    /// The owner of the rows has to `hide` these before its first read.
+    package var flushedRows: FlushedRows {
+        running.compactMap(\.flushedRows).reduce(into: FlushedRows()) { $0.add($1.database, through: $1.lastID) }
+    }
+
+    /// Returns whether any flush had a lock.
+    mutating func unlockFlushes(lastID: UInt64) -> Bool {
+        var hasUnlocked: Bool = false
+        for index in running.indices where running[index].unlockFlush(lastID: lastID) { hasUnlocked = true }
+        if hasUnlocked { mayRelease = true }
+        return hasUnlocked
+    }
+
+    // MARK: Clock resets
+
+    /// Whether a reset has moved only some expiry times so far. Those may look as if they had passed.
+    package var isResettingClock: Bool { running.contains(where: \.isClockReset) }
+    var hasClockReset: Bool { isResettingClock || waiting.contains(where: \.isClockReset) }
+
+    mutating func add(clockReset command: DeferredCommand) {
+        add(command)
+        mayRelease = true
+    }
+
+    /// The commands that have waited for the reset begin at the new `time`.
+    mutating func clockWasReset(by milliseconds: UInt64, to time: UInt64) {
+        clockOffset = ClockOffset(milliseconds: clockOffset.milliseconds + milliseconds)
+        unlocked(at: time)
+    }
 
     // MARK: Locks
 
@@ -189,6 +224,7 @@ package struct DeferredCommands: Sendable {
             body(4 * deferred.slot + Part.progress.rawValue, Checksum.of(progress)) { progress }
         }
         for kept in outcomes.all { body(4 * kept.slot + Part.outcome.rawValue, kept.checksum) { kept.bytes } }
+        if clockOffset != .zero { body(Part.clockOffset.rawValue, Checksum.of(clockOffset.bytes)) { clockOffset.bytes } }
     }
 
     /// The checksum of each record's bytes, by its id.
@@ -219,7 +255,8 @@ package struct DeferredCommands: Sendable {
                 add(DeferredCommand(command, slot: id / 4, try CommandProgress(bytes: progress), checksum: checksum))
             case .progress: break
             case .outcome: kept.append(try DeferredOutcomes.Kept(slot: id / 4, bytes: bytes))
-            case nil: throw .malformed("a part of a deferred command")
+            case .clockOffset where id / 4 == 0: clockOffset = try ClockOffset(bytes: bytes)
+            case .clockOffset, nil: throw .malformed("a part of a deferred command")
             }
         }
         outcomes.add(kept)

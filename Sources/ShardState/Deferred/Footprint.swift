@@ -9,6 +9,8 @@ package struct Footprint: Hashable, Sendable {
     private var databases: Databases = Databases()
     /// A bit for each database of which any key may be concerned.
     private var wholeDatabases: Databases = Databases()
+    /// A bit for each database whose flushed rows are being deleted. Only reads of a whole database could tell. No lock has such a bit.
+    private var flushedDatabases: UInt32 = 0
 
     private struct Databases: Hashable {
         var read: UInt32 = 0
@@ -34,6 +36,8 @@ package struct Footprint: Hashable, Sendable {
         return footprint
     }
 
+    init(deletingRowsOf database: Database) { flushedDatabases = Self.bit(database) }
+
     private static func bit(_ database: Database) -> UInt32 { 1 << UInt32(database.number) }
 
     private mutating func add(_ command: Command) {
@@ -49,6 +53,7 @@ package struct Footprint: Hashable, Sendable {
             if command.concernsAllKeys { wholeDatabases.read = Self.allDatabases }
             for key in query.keys.all { read(key) }
         case .mutation(.twoPhase(let step)): formUnion(step.footprint)
+        case .mutation(.resetClock): formUnion(.allKeys(isExclusive: true))
         case .mutation: break
         }
     }
@@ -77,6 +82,7 @@ package struct Footprint: Hashable, Sendable {
         writes.formUnion(other.writes)
         databases.formUnion(other.databases)
         wholeDatabases.formUnion(other.wholeDatabases)
+        flushedDatabases |= other.flushedDatabases
     }
 
     /// What is left to lock for a transaction that has the locks `held`.
@@ -104,6 +110,7 @@ package struct Footprint: Hashable, Sendable {
 
     /// Whether it may write something that `other` reads or writes.
     private func changes(_ other: Footprint) -> Bool {
+        if flushedDatabases & other.wholeDatabases.read != 0 { return true }
         let used = other.wholeDatabases.read | other.wholeDatabases.written
         return wholeDatabases.written & (used | other.databases.read | other.databases.written) != 0 || databases.written & used != 0
             || !writes.isDisjoint(with: other.writes) || !writes.isDisjoint(with: other.reads)
@@ -115,7 +122,7 @@ package struct Footprint: Hashable, Sendable {
 
     func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
 
-    var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written) & ~Self.drafts != 0 }
+    var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written | flushedDatabases) & ~Self.drafts != 0 }
 
     package func uses(_ range: KeyBounds) -> Bool {
         usesWholeDatabase || writes.contains(where: range.contains)
@@ -123,10 +130,12 @@ package struct Footprint: Hashable, Sendable {
     }
 
     /// Nil stands for any database.
-    func writes(in database: Database?) -> Bool { (databases.written | wholeDatabases.written) & (database.map(Self.bit) ?? .max) != 0 }
+    func writes(in database: Database?) -> Bool {
+        (databases.written | wholeDatabases.written | flushedDatabases) & (database.map(Self.bit) ?? .max) != 0
+    }
 
     /// Whether it may change more than one key.
-    var writesSeveral: Bool { writes.count > 1 || wholeDatabases.written != 0 }
+    var writesSeveral: Bool { writes.count > 1 || wholeDatabases.written | flushedDatabases != 0 }
 }
 
 /// The byte form: the lists of the keys that it reads and that it writes, each ascending; the bits of the whole databases that it reads and

@@ -8,9 +8,9 @@ package import Rows
 package struct PartRead: Hashable, Sendable {
     /// When a shard was read.
     package struct Moment: Hashable, Sendable {
-        /// The group's time.
+        /// The shard's time.
         package let time: UInt64
-        let largestID: UInt64
+        package let largestID: UInt64
     }
 
     /// The locks of this transaction are not in the way.
@@ -44,6 +44,7 @@ package struct PartRead: Hashable, Sendable {
         let own: Outcome = try interpreter.answer(.transaction(transaction), from: rows, at: time)
         guard case .transaction(let outcomes?) = own else { return own }
         let now: UInt64 = max(time, rows.time)
+        if interpreter.wasClockReset, let since, since.time > now { return .failed(.conflict) }
         let moment: Outcome = .integers([Int64(bitPattern: now), Int64(bitPattern: rows.largestID)])
         var (found, byteCount): ([Outcome], Int) = ([], 0)
         for key in keys where wantsRows {

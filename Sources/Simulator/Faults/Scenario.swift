@@ -25,13 +25,19 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// The last node is a witness. It is away until the log is compacted, and comes back as a follower fails. Later the leader fails, and that
     /// follower has to catch up from the witness.
     case witness
+    /// Whole nodes take keys with short TTLs without a pause.
+    case expiryLoad = "expiry-load"
+    /// Whole nodes begin with clocks that are hours ahead. The clocks are corrected, and an operator sets the shards' times back under load.
+    case clockReset = "clock-reset"
 
     package static let nodeCount = 3
+
+    var hasWholeNodes: Bool { self == .expiryLoad || self == .clockReset }
 
     var loadMilliseconds: Int {
         switch self {
         case .service: 4_000
-        case .laggard: 2_500
+        case .laggard, .expiryLoad, .clockReset: 2_500
         case .olderCopy: 6_000
         case .witness: 11_000
         case .openWrites, .busyLaggard: 4_500
@@ -45,7 +51,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// How the cluster reads; nil if the seed decides.
     var reads: ClusterSettings.Reads? {
         switch self {
-        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness: nil
+        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset: nil
         case .pause, .correctedPause: .lease
         case .pauseOfQuorumReads: .quorum
         }
@@ -57,6 +63,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// Keeps few slots, so that compaction, and what depends on it, happens soon.
     var limits: SimulationLimits {
         var limits = SimulationLimits()
+        if hasWholeNodes { return limits }
         limits.checkpointFrames = 20
         limits.group.retainedEntriesMax = 10
         limits.shard.logTailSlots = 10
@@ -73,6 +80,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     func play(_ simulation: Simulation) {
         switch self {
         case .service: break
+        case .expiryLoad: simulation.whole?.startClient("cache") { try ExpiryLoad(program: $0).run(milliseconds: loadMilliseconds) }
+        case .clockReset: simulation.whole?.startClient("operator") { try CorrectedClocks(program: $0).run(milliseconds: loadMilliseconds) }
         case .witness: simulation.playWitness()
         case .laggard: leaveOut(simulation, until: .milliseconds(1_500))
         case .olderCopy:

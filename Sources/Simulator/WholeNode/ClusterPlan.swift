@@ -64,6 +64,14 @@ struct ClusterPlan {
         witnesses = shards.map { _ in hasWitnesses && cluster.nodes.count > 2 ? random.pick(cluster.nodes).id : nil }
         self.random = random
         var merging: SeededRandom = SeededRandom(seed: options.seed, .merges)
+        guard options.scenario == nil else {
+            // A scenario has no operator who would change the map.
+            for ordinal in shards.indices {
+                add(ordinal, source: nil, families: ordinal == 0 ? 0..<familyCount : cut(ordinal - 1, at: ordinal))
+            }
+            maps = [currentMap]
+            return
+        }
         draw(joinCount: options.seed < Self.firstRecentSeed ? 0 : merging.pick([0, 0, 1, 2, 3, 4]))
     }
 

@@ -46,6 +46,7 @@ final class WholeNodeRun {
     }
 
     func play() {
+        if let scenario = simulation.options.scenario { return play(scenario) }
         let (options, faults) = (simulation.options, FaultSchedule(simulation))
         simulation.faults = faults
         wallClocks = WallClocks(simulation.nodes, mayBeSlow: faults.isCalm, &random)
@@ -81,6 +82,20 @@ final class WholeNodeRun {
         for node in simulation.nodes { finish(workloads.map { workload in start("audit") { try workload.audit($0, at: node) } }) }
         simulation.finish()
         simulation.statistics.pairs = overlaps.pairs
+    }
+
+    private func play(_ scenario: Scenario) {
+        for node in simulation.nodes { simulation.after(.zero) { node.start() } }
+        simulation.run(for: .milliseconds(2_000))
+        simulation.watchTables()
+        faultsEndedAt = simulation.now
+        scenario.play(simulation)
+        finish(clients)
+        simulation.isUnderLoad = false
+        // The scenario may have started further clients.
+        finish(clients)
+        simulation.run(for: simulation.cluster.settings.requestTimeout)
+        simulation.finish()
     }
 
     func end() {

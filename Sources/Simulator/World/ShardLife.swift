@@ -259,7 +259,9 @@ extension ShardLife: LedgerPort, TablePort {
     }
 
     func reportChanges(_ isWanted: Bool) { stores?.table.reportChanges(isWanted) }
-    func findExpired(at time: UInt64, fromStart: Bool) { stores?.table.findExpired(at: time, fromStart: fromStart) }
+    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
+        stores?.table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)
+    }
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }
 }
 

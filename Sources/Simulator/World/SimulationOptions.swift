@@ -21,7 +21,7 @@ package struct SimulationOptions: Hashable, Sendable {
     package var shardCount: Int?
     package var omissions = SimulationOmissions()
     /// A fixed course of events that replaces the random faults.
-    package var scenario: Scenario?
+    package var scenario: Scenario? { didSet { if scenario?.hasWholeNodes == true { isWholeNode = true } } }
     package var planned: PlannedFault?
     /// The number of a node, from 1. The run records all its disk calls.
     package var recordsCallsOfNode: Int?
@@ -84,7 +84,7 @@ package struct SimulationOptions: Hashable, Sendable {
         let nodes = nodeCount.map { " --nodes \($0)" } ?? ""
         let shards = shardCount.map { " --shards \($0)" } ?? ""
         var arguments = omissions.arguments
-        if isWholeNode { arguments.append("--whole-node") }
+        if isWholeNode, scenario == nil { arguments.append("--whole-node") }
         if forcesWitnesses { arguments.append("--witnesses") }
         if let scenario { arguments.append("--scenario \(scenario.rawValue)") }
         if let planned { arguments.append("--fault \(planned.kind.rawValue) --fault-node \(planned.node) --fault-call \(planned.call)") }

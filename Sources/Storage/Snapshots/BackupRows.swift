@@ -32,7 +32,7 @@ package final class BackupRows {
         self.path = path
         machine = try TableFile.machine(Database.connect(current, .immutable, vfs: nil), current)
         let stored: StoredRows = StoredRows(path: current, vfs: nil)
-        rows = OverlaidRows(OverlaidRows.Memory(state), over: stored, cachedBytesMax: 8 << 20)
+        rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
         do {
             try stored.holdPresentState()
             // The backup may have been taken in the middle of a long command.

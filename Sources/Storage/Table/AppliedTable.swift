@@ -65,10 +65,7 @@ struct AppliedTable: ~Copyable {
     private(set) var isBatchUnderWay = false
     /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
     private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
-    /// The last `TableExpiry.next` that was reported.
-    private var reportedExpiry: UInt64?
-    /// The transfers under which expired keys were passed over, because the shard did not serve them.
-    private var passedOverUnder: KeyTransfers?
+    private var expiry: ExpiryReports = ExpiryReports()
     /// Work that arrived while nothing could be applied, in order.
     var backlog: [TableWork] = []
     var waitingReads: WaitingReads = WaitingReads()
@@ -86,7 +83,8 @@ struct AppliedTable: ~Copyable {
     ) {
         let stored = StoredRows(path: path, isMapped: isRollingForward, vfs: medium.vfs)
         let memory = Memory(
-            state: state, machine: machine, rows: OverlaidRows.Memory(state), rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo),
+            state: state, machine: machine, rows: OverlaidRows.Memory(state, machine),
+            rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo),
             writtenAbsentKeys: machine.absentKeys, writtenDeferred: machine.deferred.checksums,
             writtenParts: TransactionParts.Written(machine.deferred.parts), writtenLibraries: machine.libraries,
             writtenTransfers: machine.transfers)
@@ -191,6 +189,7 @@ struct AppliedTable: ~Copyable {
     /// What `answers` would give. Nil if other work has to come first, or if the read is not brief (`BriefRows`).
     mutating func briefAnswer(_ query: Query, at time: ReadTime) -> Outcome? {
         guard !isWaiting, backlog.isEmpty, !machine.deferred.lock(query) else { return nil }
+        let time: ReadTime = inShardTime(time)
         if case .get(let key) = query {
             guard machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
             // The value is not copied, so its length does not count.
@@ -203,6 +202,7 @@ struct AppliedTable: ~Copyable {
 
     mutating func briefly(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
         guard !isWaiting, backlog.isEmpty else { return nil }
+        let time: ReadTime = inShardTime(time)
         return rows.briefly(at: time.time) { [machine] in read($0, machine) } ?? nil
     }
 
@@ -275,7 +275,7 @@ struct AppliedTable: ~Copyable {
         do {
             rows.beginReading()
             for query in queries where !haveReadsHadTurn {
-                guard let answer = try answer(query, at: time) else {
+                guard let answer = try answer(query, at: inShardTime(time)) else {
                     waitingReads.awaitsRoom = true
                     break
                 }
@@ -324,36 +324,21 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Expiry
 
-    /// This many keys delay other work by about a millisecond.
-    private static let expiredMax = 32
-
-    /// A key expires only in the shard that serves it. Elsewhere its row may be outdated, and its TTL may have been extended.
-    mutating func findExpired(at time: UInt64, fromStart: Bool) throws(StorageError) -> TableExpiry {
+    mutating func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) throws(StorageError) -> TableExpiry {
         do {
             if fromStart { rows.forgetExpiring() }
-            rows.beginReading()
-            let due = try rows.takeExpired(at: time, limit: Self.expiredMax)
-            try rows.endReading()
-            let expired = due.filter(machine.transfers.serves)
-            if expired.count < due.count, passedOverUnder == nil { passedOverUnder = machine.transfers }
-            reportedExpiry = rows.nextExpiry
-            return TableExpiry(time: rows.time, next: reportedExpiry, expired: expired)
+            return try expiry.search(at: time, onlyDebt: onlyDebt, &rows, machine)
         } catch {
             throw StorageError(reading: error, path: path)
         }
     }
 
-    /// Nil if no key expires earlier than last reported.
-    mutating func earlierExpiry() -> TableExpiry? {
-        if let earlier = passedOverUnder, earlier.servedRanges != machine.transfers.servedRanges {
-            passedOverUnder = nil
-            rows.forgetExpiring()
-            reportedExpiry = max(rows.time, 1)
-            return TableExpiry(time: rows.time, next: reportedExpiry, expired: nil)
-        }
-        guard let next = rows.nextExpiry, reportedExpiry.map({ next < $0 }) ?? true else { return nil }
-        reportedExpiry = next
-        return TableExpiry(time: rows.time, next: next, expired: nil)
+    mutating func earlierExpiry() -> TableExpiry? { expiry.earlierExpiry(&rows, machine) }
+
+    mutating func takeTimeChange() -> TableExpiry? { expiry.timeChange(&rows, machine) }
+
+    private func inShardTime(_ time: ReadTime) -> ReadTime {
+        ReadTime(time: machine.clockOffset.shardTime(of: time.time), followsLog: time.followsLog, wait: time.wait)
     }
 
     private mutating func apply(_ bytes: [UInt8], at slot: Slot, _ stamp: Stamp) throws(StorageError) -> AppliedCommand {
@@ -369,6 +354,7 @@ struct AppliedTable: ~Copyable {
         switch command.mutation {
         case .compareTables(let slot, let hash): try compare(recentHashes.last { $0.slot == Slot(slot) }, hash)
         case .compareRows(let slot, let hash): try compare(rowsHash(at: Slot(slot)), hash)
+        case .transfer(let transfer): if case .open(_, let time, _) = transfer.step, time > rows.time { expiry.hasAdoptedTime = true }
         default: break
         }
         do {

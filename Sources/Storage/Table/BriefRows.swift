@@ -90,8 +90,7 @@ extension OverlaidRows {
     /// the key does not exist.
     func settledRow(of key: Key, until time: UInt64) -> HeldRow?? {
         guard let known = held(HashedKey(key)) else { return nil }
-        guard let row = known, let expiresAt = row.expiresAt else { return .some(known) }
-        if isDue(row.keyExpiresAt, at: memory.time) { return .some(nil) }
-        return time > memory.time && expiresAt <= time ? nil : .some(row)
+        guard let row = existing(known, of: key) else { return .some(nil) }
+        return time > memory.time && isDue(row.expiresAt, at: time) ? nil : .some(row)
     }
 }

@@ -15,6 +15,7 @@ struct ElementWriter: ~Copyable {
     private static let deletedAtOnceMax: UInt64 = 1000
     private static let elementsPerStep: Int = 2000
     private static let bytesPerStep: Int64 = 16 << 20
+    private static let rowOverheadBytes: Int = 24
 
     init(_ connection: borrowing Connection) throws(SQLiteError) {
         let put = try connection.prepare(
@@ -39,6 +40,7 @@ struct ElementWriter: ~Copyable {
         let hasLongValues = try findLong.step() && findLong.integer(0) == 1
         findLong.reset()
         try remove(changes.removedCollections, hasLongValues: hasLongValues, connection)
+        try makeRoom(for: changes, connection)
         for (collection, elements) in changes.elements.sorted(by: { $0.key < $1.key }) {
             let mayReplaceLong = hasLongValues && collection <= changes.largestIDBefore
             for (place, value) in elements.entries {
@@ -83,24 +85,37 @@ struct ElementWriter: ~Copyable {
         }
     }
 
-    /// Deletes the first elements of a collection that `removed_collections` names, and that name with the last one.
-    borrowing func removeSome(of collection: UInt64, _ connection: borrowing Connection) throws(SQLiteError) {
+    /// Deletes twice as much of removed collections as a batch adds. The steps between batches alone would fall behind a lasting load.
+    private borrowing func makeRoom(for changes: RowChanges, _ connection: borrowing Connection) throws(SQLiteError) {
+        var owed: Int = 2 * changes.elements.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
+        while owed > 0, let collection = try nextRemoved(connection) { owed -= try removeSome(of: collection, connection) }
+    }
+
+    /// A collection whose elements wait to be deleted.
+    borrowing func nextRemoved(_ connection: borrowing Connection) throws(SQLiteError) -> UInt64? {
+        try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
+    }
+
+    /// Deletes the first elements of a collection that `removed_collections` names, and that name with the last one. Returns their size in bytes.
+    @discardableResult borrowing func removeSome(of collection: UInt64, _ connection: borrowing Connection) throws(SQLiteError) -> Int {
         let first = try connection.rows(
             """
-            SELECT place, (SELECT length(value) FROM long_values WHERE id = long_value) FROM element_rows
+            SELECT place, (SELECT length(value) FROM long_values WHERE id = long_value), length(value) FROM element_rows
             WHERE collection = \(collection) ORDER BY place LIMIT \(Self.elementsPerStep)
             """
-        ) { (place: $0.bytes(0), longBytes: $0.integer(1)) }
+        ) { (place: $0.bytes(0), longBytes: $0.integer(1), inlineBytes: $0.integer(2)) }
         var (count, byteCount) = (0, Int64(0))
-        for (place, longBytes) in first where byteCount < Self.bytesPerStep {
+        for (place, longBytes, inlineBytes) in first where byteCount < Self.bytesPerStep {
             if longBytes > 0 { try Self.run(deleteLong, place, collection) }
-            (count, byteCount) = (count + 1, byteCount + longBytes)
+            (count, byteCount) = (count + 1, byteCount + longBytes + inlineBytes + Int64(place.count + Self.rowOverheadBytes))
         }
         if count > 0 {
             try Self.run(
                 connection.prepare("DELETE FROM element_rows WHERE collection = ?2 AND place <= ?1"), first[count - 1].place, collection)
         }
-        guard count == first.count, count < Self.elementsPerStep else { return }
-        try connection.execute("DELETE FROM removed_collections WHERE collection = \(collection)")
+        if count == first.count, count < Self.elementsPerStep {
+            try connection.execute("DELETE FROM removed_collections WHERE collection = \(collection)")
+        }
+        return Int(byteCount)
     }
 }

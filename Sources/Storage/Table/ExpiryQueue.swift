@@ -1,4 +1,5 @@
 import HeapModule
+import Replica
 
 /// A row that expires.
 struct ExpiringRow: Comparable, Sendable {
@@ -14,6 +15,7 @@ struct ExpiringRow: Comparable, Sendable {
 
     let place: Place
     let key: [UInt8]
+    let isHash: Bool
 
     static func < (left: ExpiringRow, right: ExpiringRow) -> Bool { left.place < right.place }
     static func == (left: ExpiringRow, right: ExpiringRow) -> Bool { left.place == right.place }
@@ -24,8 +26,10 @@ struct ExpiringRow: Comparable, Sendable {
 ///
 /// A row that has changed since stays in the queue. The caller that removes it has to check that it still expires at that time.
 struct ExpiryQueue: Sendable {
-    /// Rows that one load brings at most.
+    /// Rows that one load reads from the file.
     static let loadMax = 4096
+    /// Rows that a load takes if they are in memory. Each load has to go through all of those.
+    static let heldLoadMax: Int = 3 * loadMax
     private static let countMax = 4 * loadMax
 
     private var rows = Heap<ExpiringRow>()
@@ -33,6 +37,8 @@ struct ExpiryQueue: Sendable {
     private(set) var loadedUpTo = ExpiringRow.Place.first
     /// When the last row expired that was taken out to be deleted.
     var takenUpTo: UInt64 = 0
+    /// The `ExpiryWork` that writes owe. It is negative if a search has taken more.
+    var debt: Int = 0
 
     /// For a table without rows.
     static let ofNone = ExpiryQueue(loadedUpTo: .last)
@@ -44,6 +50,11 @@ struct ExpiryQueue: Sendable {
         guard row.place <= loadedUpTo else { return }
         rows.insert(row)
         if rows.count > Self.countMax { keepOnlyTheNext() }
+    }
+
+    /// A write at `time` has set a TTL, whose removal will cost `work`.
+    mutating func charge(_ work: Int, at time: UInt64) {
+        if let first = rows.min, first.place.expiresAt <= time { debt += ExpiryWork.debtFactor * work }
     }
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }

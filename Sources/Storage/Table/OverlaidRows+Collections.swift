@@ -1,3 +1,5 @@
+import Commands
+import Replica
 import Rows
 import SQLite
 
@@ -8,14 +10,14 @@ extension OverlaidRows {
     func collection(of key: [UInt8]) throws -> Collection? {
         let key = HashedKey(key)
         if let known = held(key) {
-            guard let row = existing(known) else { return nil }
+            guard let row = existing(known, of: key.bytes) else { return nil }
             guard let kind = row.kind else { throw WrongKind() }
             guard let collection = Collection(kind: kind, bytes: row.value) else {
                 throw SQLiteError.damagedRow(id: row.id, of: "key_values")
             }
             return collection
         }
-        guard let found = try storedRow(of: key), !isDue(found.keyExpiresAt, at: memory.time) else { return nil }
+        guard let found = try storedRow(of: key), !isGone(found, of: key.bytes) else { return nil }
         guard found.kind != nil else { throw WrongKind() }
         return try found.collection
     }
@@ -107,6 +109,7 @@ extension OverlaidRows {
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {
         noteElement(at: place, of: collection)
         effort.addWrite()
+        if FieldExpiry.mayBegin(with: value, at: place) { chargeExpiry(ExpiryWork.ofField) }
         memory.ends.willPut(place, of: collection)
         memory.changes.put(value, at: place, of: collection)
         elementCache.put(value, at: place, of: collection)

@@ -23,12 +23,14 @@ struct OverlaidRows: Rows {
         /// All rows were removed not long ago. Everything written since is in memory, and the file may still have what was there before.
         fileprivate(set) var hidesFile = false
         fileprivate(set) var time: UInt64
+        fileprivate var flushed: FlushedRows
         var ends = ElementEnds()
         fileprivate var made: MadeKeys
         /// Nil until the leader first asks which rows expire.
         var expiring: ExpiryQueue?
 
-        init(_ state: TableState) {
+        init(_ state: TableState, _ machine: StateMachine) {
+            flushed = machine.deferred.flushedRows
             count = state.keyCount
             others = state.others
             largestID = state.largestID
@@ -80,6 +82,8 @@ struct OverlaidRows: Rows {
     mutating func advance(to time: UInt64) { memory.time = max(memory.time, time) }
 
     mutating func forgetTime() { memory.time = 0 }
+
+    mutating func hide(_ flushed: FlushedRows) { memory.flushed = flushed }
 
     mutating func reserveCollection() -> UInt64 {
         memory.largestID += 1
@@ -166,8 +170,12 @@ struct OverlaidRows: Rows {
         return cache.hasStringOrNothing(at: key) ?? held(key).map { $0?.kind == nil } ?? false
     }
 
-    /// Nil if the key has expired, or has no row.
-    func existing(_ row: HeldRow?) -> HeldRow? { row.flatMap { isDue($0.keyExpiresAt, at: memory.time) ? nil : $0 } }
+    /// Nil if the key has expired, has been flushed, or has no row.
+    func existing(_ row: HeldRow?, of key: Key) -> HeldRow? {
+        row.flatMap { isDue($0.keyExpiresAt, at: memory.time) || memory.flushed.contains($0.id, of: key) ? nil : $0 }
+    }
+
+    func isGone(_ row: StoredRow, of key: Key) -> Bool { memory.flushed.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time) }
 
     /// Between `beginReading` and `endReading` SQLite takes the file's locks only once, and shows the file as it was at the first read.
     func beginReading() { stored.beginReading() }
@@ -187,7 +195,7 @@ struct OverlaidRows: Rows {
         let key: HashedKey = HashedKey(key)
         let known: HeldRow?? = held(key)
         if known == nil { try effort.read(Work.lookUp) }
-        guard let row = existing(try known ?? wholeRow(of: key)) else { return nil }
+        guard let row = existing(try known ?? wholeRow(of: key), of: key.bytes) else { return nil }
         guard row.kind == nil else { throw WrongKind() }
         return row.value
     }
@@ -217,7 +225,7 @@ struct OverlaidRows: Rows {
     private static let shortValueBytesMax: Int = 1024
 
     func length(of key: [UInt8]) throws -> Int? {
-        if held(HashedKey(key)) != nil { return try value(of: key)?.count }
+        if held(HashedKey(key)) != nil || !memory.flushed.isEmpty { return try value(of: key)?.count }
         guard !memory.hidesFile, let (length, isString) = try stored.opened().length(of: key, at: memory.time) else { return nil }
         let isKept = isAnswering && length <= Self.shortValueBytesMax
         return isString && !isKept ? length : try value(of: key)?.count
@@ -225,9 +233,9 @@ struct OverlaidRows: Rows {
 
     func state(of key: [UInt8]) throws -> KeyState? {
         let key = HashedKey(key)
-        if let row = held(key) { return existing(row)?.state }
+        if let row = held(key) { return existing(row, of: key.bytes)?.state }
         try effort.read(Work.lookUp)
-        guard let row = try storedRow(of: key), !isDue(row.keyExpiresAt, at: memory.time) else { return nil }
+        guard let row = try storedRow(of: key), !isGone(row, of: key.bytes) else { return nil }
         return KeyState(modifiedSlot: row.modifiedSlot, expiresAt: row.keyExpiresAt, kind: row.kind)
     }
 
@@ -240,8 +248,8 @@ struct OverlaidRows: Rows {
         let kind = content.kind
         let hashed = HashedKey(key)
         var (found, writtenID) = try currentRow(hashed)
-        note(key, isRemoved: false, isNew: found.map { isDue($0.keyExpiresAt, at: memory.time) } ?? true)
-        if let old = found, old.kind != kind || isDue(old.keyExpiresAt, at: memory.time) {
+        note(key, isRemoved: false, isNew: found.map { isGone($0, of: key) } ?? true)
+        if let old = found, old.kind != kind || isGone(old, of: key) {
             try remove(old, hashed, writtenID: writtenID)
             found = nil
         }
@@ -259,7 +267,8 @@ struct OverlaidRows: Rows {
         let row = HeldRow(
             id: id, value: value, kind: kind, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt, checksum: checksum)
         if let expiresAt {
-            memory.expiring?.insert(ExpiringRow(place: ExpiringRow.Place(expiresAt: expiresAt, id: id), key: key))
+            chargeExpiry(ExpiryWork.of(key))
+            memory.expiring?.insert(ExpiringRow(place: ExpiringRow.Place(expiresAt: expiresAt, id: id), key: key, isHash: kind == .hash))
         }
         memory.changes.put(row, at: hashed, writtenID: writtenID, isNew: found == nil)
         cache.put(row, at: hashed)
@@ -279,7 +288,7 @@ struct OverlaidRows: Rows {
         guard let found else { return false }
         note(key.bytes, isRemoved: true)
         try remove(found, key, writtenID: writtenID)
-        return !isDue(found.keyExpiresAt, at: memory.time)
+        return !isGone(found, of: key.bytes)
     }
 
     private mutating func remove(_ row: StoredRow, _ key: HashedKey, writtenID: UInt64?) throws {

@@ -116,9 +116,9 @@ final class RowReader {
         selectLength = try connection.prepare("SELECT length(value), expires_at, kind FROM key_values WHERE key = ?1")
         selectPage = try connection.prepare("SELECT id, key FROM key_values WHERE id > ?1 ORDER BY id LIMIT ?2")
         selectExpiringTogether = try connection.prepare(
-            "SELECT expires_at, id, key FROM key_values WHERE expires_at = ?1 AND id > ?2 ORDER BY id LIMIT ?3")
+            "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at = ?1 AND id > ?2 ORDER BY id LIMIT ?3")
         selectExpiringLater = try connection.prepare(
-            "SELECT expires_at, id, key FROM key_values WHERE expires_at > ?1 ORDER BY expires_at, id LIMIT ?2")
+            "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at > ?1 ORDER BY expires_at, id LIMIT ?2")
         selectElement = try connection.prepare("SELECT value, checksum FROM elements WHERE collection = ?2 AND place = ?1")
         let page = "SELECT place, value, checksum FROM elements WHERE collection = ?2 AND place >= ?1 AND place < ?3 ORDER BY place"
         selectElements = try connection.prepare(page + " LIMIT ?4")
@@ -265,6 +265,8 @@ extension Collection.Kind {
 
 extension ExpiringRow {
     fileprivate init(_ row: borrowing Statement) {
-        self.init(place: Place(expiresAt: row.unsigned(0), id: row.unsigned(1)), key: row.bytes(2))
+        self.init(
+            place: Place(expiresAt: row.unsigned(0), id: row.unsigned(1)), key: row.bytes(2),
+            isHash: Collection.Kind(column: row.integer(3)) == .hash)
     }
 }

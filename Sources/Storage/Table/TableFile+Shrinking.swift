@@ -36,13 +36,13 @@ extension TableFile {
     /// Removes elements of a deleted collection. False if there are none.
     private mutating func removeSomeElements() throws(SQLiteError) -> Bool {
         guard hasRemovedCollections else { return false }
-        guard let collection = try connection.integer("SELECT collection FROM removed_collections LIMIT 1") else {
+        guard let collection = try rows.elements.nextRemoved(connection) else {
             hasRemovedCollections = false
             return false
         }
         guard backup == nil, try gate.isOpen(connection) else { return true }
         let transaction = try connection.begin()
-        try rows.elements.removeSome(of: UInt64(bitPattern: collection), connection)
+        try rows.elements.removeSome(of: collection, connection)
         try transaction.commit()
         return true
     }

@@ -69,8 +69,8 @@ package final class TableStore: TablePort, Sendable {
         }
     }
 
-    package func findExpired(at time: UInt64, fromStart: Bool) {
-        executor.enqueue { [self] in take([.findExpired(time, fromStart: fromStart)]) }
+    package func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool = false) {
+        executor.enqueue { [self] in take([.findExpired(time, fromStart: fromStart, onlyDebt: onlyDebt)]) }
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
@@ -206,6 +206,8 @@ package final class TableStore: TablePort, Sendable {
     private func runWithFollowUp(_ body: (inout AppliedTable, inout TableFollowUp) throws(StorageError) -> Void) {
         let after = table.perform { (table) throws(StorageError) in
             var after = TableFollowUp()
+            // A table that has just been opened or installed may have a clock offset.
+            if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
             if let parts = table.takePartChanges() { after.events.append(.parts(parts)) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
@@ -286,7 +288,8 @@ package final class TableStore: TablePort, Sendable {
             case .job(let job):
                 try table.run(job)
                 after.events.append(.jobDone)
-            case .findExpired(let time, let fromStart): after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart)))
+            case .findExpired(let time, let fromStart, let onlyDebt):
+                after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
             case .rolledForward(let slot):
                 try table.unmap()
                 after.events.append(.applied(upTo: slot, []))
@@ -325,6 +328,8 @@ package final class TableStore: TablePort, Sendable {
         outcomes.reserveCapacity(rest.count)
         var hashes: [TableHash] = []
         let count = try table.apply(rest, to: &outcomes, &hashes)
+        // The replica has to know the shard's time before it acts on these outcomes.
+        if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
         let waiting = rest.dropFirst(count)
         if !waiting.isEmpty { table.backlog.append(isAnswered ? .apply(Array(waiting)) : .replay(Array(waiting))) }
         guard isAnswered, let last = waiting.isEmpty ? entries.last?.slot : table.appliedUpTo else { return }
@@ -344,7 +349,7 @@ enum TableWork: Sendable {
     case waitingReads
     case dropReads(keeping: Int)
     case job(any TableJob)
-    case findExpired(UInt64, fromStart: Bool)
+    case findExpired(UInt64, fromStart: Bool, onlyDebt: Bool)
     /// Everything that a start has left is applied. The file was mapped for that.
     case rolledForward(to: Slot)
     /// Reports that everything before it is done.

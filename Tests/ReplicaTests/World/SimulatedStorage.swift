@@ -112,7 +112,7 @@ final class SimulatedTable: TablePort {
         }
     }
 
-    func findExpired(at time: UInt64, fromStart: Bool) {
+    func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
         worker.add { [unowned life] in
             let time = life.machine.disk.table.reference.rows.time
             life.perform { life.server.completed(.expiry(TableExpiry(time: time, next: nil, expired: []))) }

@@ -1,0 +1,73 @@
+package import Rows
+
+/// Moves all stored times back by the same span, in steps: when keys and fields expire, and when the consumers of streams were last active.
+/// Stream IDs stay, since clients hold them. Keys keep their versions.
+package struct TimeShift {
+    private let milliseconds: UInt64
+
+    private static let pageSize: Int = 256
+
+    package init(milliseconds: UInt64) { self.milliseconds = milliseconds }
+
+    /// Returns true after the last row. `progress.count` is the id of the last row that is done, and its cursor lies within the next one.
+    package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
+        let now: UInt64 = rows.time
+        // Expired rows have to move too, or they would exist again afterwards.
+        rows.forgetTime()
+        defer { rows.advance(to: now) }
+        while case let page = try rows.keys(after: UInt64(progress.count), limit: Self.pageSize), !page.isEmpty {
+            for row in page {
+                guard progress.room > 0, try shift(row.key, &progress, on: &rows) else { return false }
+                progress.count = Int(clamping: row.id)
+            }
+        }
+        return true
+    }
+
+    /// The time 0 stands for "never".
+    private func earlier(_ time: UInt64) -> UInt64 { time == 0 ? 0 : max(time.reduced(by: milliseconds), 1) }
+
+    /// Returns false if the key needs another step. Its own expiry moves in the last one.
+    private func shift(_ key: Key, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
+        progress.room -= Work.lookUp
+        guard let state = try rows.state(of: key) else { return true }
+        let expiry: Expiry = state.expiresAt.map { .at(earlier($0)) } ?? .never
+        guard let kind = state.kind, var open = try OpenCollection(existing: key, kind, in: rows) else {
+            guard expiry != .never, let value = try rows.value(of: key) else { return true }
+            progress.room -= Work.write + Work.ofBytes(value.count)
+            try rows.put(key, value, expiry: expiry, slot: state.modifiedSlot)
+            return true
+        }
+        var isDone: Bool = true
+        if kind == .hash, !open.header.details.isEmpty { isDone = try shiftFields(of: &open, &progress, on: &rows) }
+        if kind == .stream { isDone = try shiftGroups(of: &open, &progress, on: &rows) }
+        if isDone, expiry != .never { open.touch() }
+        progress.room -= Work.write
+        try open.finish(in: &rows, expiry: isDone ? expiry : .unchanged, slot: state.modifiedSlot)
+        return isDone
+    }
+
+    private func shiftFields(of hash: inout OpenCollection, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
+        let (times, isLast) = try progress.page(of: FieldExpiry.times, hash.header, in: rows, work: OpenCollection.fieldExpiryWork)
+        for time in times {
+            try hash.setExpiry(earlier(time.value.orderedNumber()), ofFieldAt: FieldExpiry.field(atTime: time.subkey), in: &rows)
+        }
+        return isLast
+    }
+
+    private func shiftGroups(of stream: inout OpenCollection, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
+        let (elements, isLast) = try progress.page(of: StreamSubkey.consumersAndDeliveries, stream.header, in: rows, work: Work.write)
+        for element in elements { try stream.put(shifted(element), at: element.subkey, insteadOf: element.value, in: &rows) }
+        return isLast
+    }
+
+    private func shifted(_ element: Element) -> Bytes {
+        if StreamSubkey.isConsumer(element.subkey) {
+            let old: StreamConsumer = StreamConsumer(bytes: element.value)
+            return StreamConsumer(seenAt: earlier(old.seenAt), activeAt: earlier(old.activeAt), pendingCount: old.pendingCount).bytes
+        }
+        var delivery: StreamDelivery = StreamDelivery(bytes: element.value)
+        delivery.time = earlier(delivery.time)
+        return delivery.bytes
+    }
+}

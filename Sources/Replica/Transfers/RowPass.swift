@@ -1,0 +1,29 @@
+import Commands
+import ShardState
+
+/// Ends a transfer's pass over a shard's rows at the last row that existed when the pass began. Clients may add rows faster than the pass
+/// advances. It needs none of those: they have other keys, or are copied as changes.
+final class RowPass {
+    private final class End {
+        var id: UInt64?
+        var isAsked: Bool = false
+    }
+
+    private static let beyondAllRows: UInt64 = UInt64(Int64.max)
+
+    private var end: End = End()
+
+    /// The id after which the next page begins. 0 begins a new pass. `read` reaches the shard whose rows these are.
+    func position(after id: UInt64, _ read: (Query, @escaping TransferAccess.Completion) -> Void) -> UInt64 {
+        if id == 0 { end = End() }
+        if let last = end.id { return id < last ? id : Self.beyondAllRows }
+        guard id > 0, !end.isAsked else { return id }
+        end.isAsked = true
+        // Unlike `Query.keySet`, a read of no keys waits for no lock.
+        read(.part(PartRead())) { [end] reply in
+            end.id = reply.outcome.flatMap { PartAnswer($0, to: PartRead()) }?.moment.largestID
+            end.isAsked = false
+        }
+        return id
+    }
+}

@@ -1,0 +1,29 @@
+import Commands
+import Replica
+import ShardState
+import Sharding
+
+extension Router {
+    /// Asks all shards at once, so that their times differ only briefly. A repetition is harmless.
+    func resetClocks(completion: @escaping (AdministrationReply) -> Void) {
+        let names: [String] = cluster.shards.map(\.name)
+        var errors: [String?] = names.map { _ in nil }
+        var openCount: Int = names.count
+        var resetCount: Int = 0
+        for ordinal in names.indices {
+            executor(ofGroup: ordinal).execute(.mutation(.resetClock(wallTime: 0)), isLocal: false) { reply in
+                switch reply {
+                case .failed(let failure): errors[ordinal] = failure.errorText
+                case .outcome(.failed(let failure)): errors[ordinal] = failure.errorText
+                case .outcome(let outcome): if outcome != .integer(0) { resetCount += 1 }
+                }
+                openCount -= 1
+                guard openCount == 0 else { return }
+                let failed: [Int] = names.indices.filter { errors[$0] != nil }
+                guard let first = failed.first, let error = errors[first] else { return completion(.count(resetCount)) }
+                let counts: String = "\(failed.count) of \(names.count) shards failed, \(resetCount) were set back"
+                completion(.refused("\(error) (in \(names[first]); \(counts); it is safe to repeat the command)"))
+            }
+        }
+    }
+}

@@ -1,0 +1,67 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+import Storage
+import Testing
+
+@Suite struct BackgroundWorkTests {
+    private func pairs(_ count: Int, _ prefix: String) -> String { (0..<count).map { "\(prefix)\($0) v" }.joined(separator: " ") }
+
+    /// However far the quorum is, the leader gets at least these searches.
+    @Test(arguments: [false, true]) func writesPayForTheirExpiry(hasFields: Bool) throws {
+        let table = try DrivenTable()
+        table.replica.table.findExpired(at: table.time, fromStart: true)
+        for round in 0..<8 {
+            table.time += 10
+            table.write(hasFields ? "HSETEX h\(round) PX 5 FIELDS 400 \(pairs(400, "f"))" : "MSETEX 400 \(pairs(400, "k\(round):")) PX 5")
+            guard table.recorder.seen.expiries.last?.hasDebt == true else { continue }
+            table.replica.table.findExpired(at: table.time, fromStart: false, onlyDebt: true)
+            let found = try #require(table.recorder.seen.expiries.last)
+            #expect(Array(found.fieldCounts.values) == (hasFields ? [400] : []))
+            table.apply(.removeExpired(keys: found.expired ?? []), session: .none)
+        }
+        #expect(table.read(.count) == .integer(hasFields ? 1 : 400))
+    }
+
+    /// Otherwise keys that expire together would stop the shard for as long as it took to write them.
+    @Test func writesOweNothingWithoutABacklog() throws {
+        let table = try DrivenTable()
+        table.replica.table.findExpired(at: table.time, fromStart: true)
+        table.write("MSETEX 400 \(pairs(400, "k")) PX 5")
+        table.replica.table.findExpired(at: table.time + 10, fromStart: false)
+        #expect(table.recorder.seen.expiries.last?.expired?.count == ExpiryWork.keysOfEntry)
+    }
+
+    /// Each restart writes a batch, and no timer runs in between.
+    @Test func batchesDeleteTheElementsOfDeletedCollections() throws {
+        let table = try DrivenTable()
+        for _ in 0..<4 {
+            table.write("DEL h")
+            table.write("HSET h \(pairs(2500, "f"))")
+            try table.restart()
+        }
+        #expect(try shell(table.replicas.tablePath(), "SELECT count(*) FROM element_rows") == "2500")
+    }
+
+    @Test(arguments: [false, true]) func aFlushedDatabaseServesWhileItsRowsAreDeleted(isInTransaction: Bool) throws {
+        let table = try DrivenTable()
+        table.write("SET other v", in: try #require(Database(1)))
+        table.write("MSET \(pairs(100, "k"))")
+        table.write("HSET h old v")
+        table.workMax = 50
+        let flush = Mutation.request("FLUSHDB")
+        table.apply(isInTransaction ? .transaction(Transaction(conditions: [], commands: [.mutation(flush)])) : flush)
+        let slot = table.slot
+        table.step(unlocksFlushes: false)
+        #expect(table.read("GET k99") == .failed(.locked), "as at feature level 3")
+        table.step()
+        #expect(table.read("GET k99") == .value(nil))
+        try table.restart()
+        #expect(["STRLEN k98", "EXISTS k97", "HLEN h"].map(table.read) == [.integer(0), .integer(0), .integer(0)])
+        #expect(["INCR k96", "DEL k95", "HSET h new v"].map { table.write($0) } == [.integer(1), .integer(0), .integer(1)])
+        #expect(table.read(.count) == .failed(.locked))
+        for _ in 0..<100 where table.outcome(of: slot) == .failed(.deferred) { table.step() }
+        #expect([table.read(.count), table.read("HLEN h"), table.read("GET k96")] == [.integer(2), .integer(1), .value(bytes("1"))])
+    }
+}
