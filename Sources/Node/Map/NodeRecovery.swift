@@ -48,10 +48,13 @@ package struct NodeRecovery {
         return rows
     }
 
+    /// Whether the directory may have replicas from both before and after a recovery.
+    package static func isUnfinished(in directory: String) -> Bool { FileManager.default.fileExists(atPath: "\(directory)/\(decided)") }
+
     /// Exchanges the directories if a recovery has been decided, and returns where the former ones are.
     static func finish(in directory: String) throws(ExitFailure) -> String? {
         let ready: String = "\(directory)/\(decided)"
-        guard FileManager.default.fileExists(atPath: ready) else { return nil }
+        guard isUnfinished(in: directory) else { return nil }
         let lock: NodeLock
         do { lock = try NodeLock(directory: directory) } catch { throw ExitFailure(error) }
         defer { lock.release() }

@@ -41,7 +41,9 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         case usersVersion = "users_version"
     }
 
-    var warning: String? { incomplete.map { "the backup may lack the last acknowledged writes: \(NameList.text($0)) had no leader" } }
+    var warning: String? {
+        incomplete.map { "the backup may lack the last acknowledged writes: \(NameList.text($0)) had no leader or no majority" }
+    }
 
     /// Says of what a table's file is only a part. Nil for a backup in one file.
     static func whole(ofFile path: String) -> String? {

@@ -23,6 +23,7 @@ package struct MajorityRecovery {
         let survivor: StatusDocument
         do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
         (self.access, self.survivor, others) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })
+        try status.requireOneHistory()
         let manual: String = "see \"A lost majority\" in docs/running.md"
         guard !ClusterDiagnosis(status).withoutMajority.isEmpty else {
             let leaderless: String? = status.shardNames.first { status.leader(of: $0) == nil }
@@ -30,9 +31,13 @@ package struct MajorityRecovery {
                 "every shard has a majority, as far as decree status shows: "
                     + (leaderless.map { "if \($0) stays without a leader, \(manual)" } ?? "a single lost node needs decree replace"))
         }
-        let voting: [String] = status.nodes.filter { $0.status?.shards.contains { ["leader", "follower"].contains($0.role) } ?? false }.map(
-            \.name)
-        if let other = voting.first(where: { $0 != survivor.node }) {
+        // A replica that has lost its vote still has its log.
+        func mayKnowMore(_ replica: StatusDocument.Shard) -> Bool {
+            if ["leader", "follower"].contains(replica.role) { return true }
+            return replica.role == "stranger" && replica.chosenUpTo > survivor.shards.first { $0.name == replica.name }?.chosenUpTo ?? 0
+        }
+        let knowing: [String] = status.nodes.filter { $0.status?.shards.contains(where: mayKnowMore) ?? false }.map(\.name)
+        if let other = knowing.first(where: { $0 != survivor.node }) {
             throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
         }
         guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue else {
@@ -70,8 +75,10 @@ package struct MajorityRecovery {
         }
         printNow(
             "\(survivor.node) serves all shards, with one replica each. Its former files are in its directory, under before-recovery.*")
+        printNow("keep what is left of the directories of \(NameList.text(others)): they may have writes that \(survivor.node) lacks")
         printNow(
-            "to grow again, start \(NameList.text(others)) with empty directories, and then run decree apply with the former cluster file")
+            "to grow again, start \(NameList.text(others)) with new, empty directories, and then run decree apply with the cluster file that was applied last"
+        )
     }
 
     private var completeness: String {

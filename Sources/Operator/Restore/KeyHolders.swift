@@ -63,11 +63,14 @@ package struct KeyHolders {
             let missing: [KeyBounds] = (known + (ranges[origin.name] ?? [])).reduce([first]) { rest, range in
                 rest.flatMap { $0.subtracting(range) }
             }
-            guard let keys = missing.first, origin.isRemoved || cluster.history.family(of: origin).count > 1 || origin.target != nil else {
+            guard let keys = missing.first else { continue }
+            // An outdated cluster file knows nothing of a split. The table does.
+            let haveLeft: Bool = transfers[origin.name]?.all.contains { $0.hasLeft && $0.keys.contains(keys.lower) } ?? false
+            guard haveLeft || origin.isRemoved || cluster.history.family(of: origin).count > 1 || origin.target != nil else {
                 continue
             }
             throw .configuration(
-                "no table has the keys '\(KeyRange.text(from: keys.lower, to: keys.upper))' as of then: they were moving, or in a shard that has been removed"
+                "no table has the keys '\(KeyRange.text(from: keys.lower, to: keys.upper))' as of then: they were moving, or in a shard that is missing or has been removed"
             )
         }
     }

@@ -1,5 +1,6 @@
 package import ClusterFile
 import Foundation
+import Invariants
 import Node
 import Paxos
 import Sharding
@@ -74,6 +75,7 @@ package struct NodeRestore {
         try ranges.requireAllReceivers()
         try ranges.run().forEach(report)
         for item in plan.items {
+            invariant(cluster.nodes(of: item.shard).contains(node.id), "a node gets only the replicas that the cluster file gives it")
             let replica: ReplicaDirectory = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
                 makesWitness: item.shard.witnesses.contains(node.id))

@@ -1,4 +1,5 @@
 import ClusterFile
+import Invariants
 import Paxos
 import Replica
 import Rows
@@ -74,6 +75,8 @@ private final class ShardFeed {
         try send([takeRows()] + loads + [.transfer(.open(attempt: Self.attempt, time: time, slotsBefore: 0))])
         try table.makeEmpty(for: owner)
         try table.rollForward(log, through: log.last)
+        let applied: Slot = try table.position().slot
+        invariant(rows.isEmpty && applied == log.last, "a new table has applied every row that was copied for it")
         try StorageMedium.operatingSystem().fileSystem.delete(table.path + ".rows")
         guard try table.position().keyCount == keyCount else {
             throw ExitFailure.inputOutput(

@@ -1,4 +1,5 @@
 import ClusterFile
+import Invariants
 import Paxos
 import ShardState
 import Sharding
@@ -28,6 +29,7 @@ struct RestoreCut {
         var found: RestoreCut = try cut()
         // Each further shard may move the cut back, to before the keys of another one have arrived.
         while let needed = found.lastNeeded(of: spare) {
+            invariant(spare.contains { $0.id == needed }, "each further cut uses one more shard")
             spare.removeAll { $0.id == needed }
             found = try cut()
         }
@@ -44,6 +46,10 @@ struct RestoreCut {
         }
         ends = Dictionary(limited.map { ($0.name, $0.end) }) { $1 }
         rollForward = try RollForward(limited, moves: MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag))
+        for shard in limited {
+            guard let slot = rollForward.cut.slots[shard.name] else { violated("a cut goes through every shard that is used") }
+            invariant(shard.start <= Slot(slot) && Slot(slot) <= shard.end, "a cut lies between the table and the point")
+        }
     }
 
     /// The shards without a table that may have had a newer state of some keys than any table has.

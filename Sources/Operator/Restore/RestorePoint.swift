@@ -19,6 +19,10 @@ package struct LoggedShard {
     init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max) throws(StorageError) {
         (self.name, self.table, self.log, times) = (name, table, log, try log.times())
         let (slot, stamp, _) = try table.position()
+        guard log.start <= slot, slot <= log.last else {
+            throw StorageError(
+                .damaged, "the table of \(name) is at slot \(slot), which its log does not continue: restore from another source")
+        }
         (start, time) = (slot, min(stamp.rawValue, takenBy))
     }
 }

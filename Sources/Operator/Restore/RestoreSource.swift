@@ -1,5 +1,6 @@
 package import ClusterFile
 import Foundation
+import Invariants
 import Node
 import Paxos
 import Sharding
@@ -14,7 +15,8 @@ package struct RestoreSource {
     }
 
     /// The former cluster's name, and the paths of its tables by shard. A plain backup has no `keys`: its tables are not ours to move.
-    private typealias Tables = (name: String, paths: [String: String], keys: KeyHolders?)
+    /// The `incomplete` shards may lack acknowledged writes.
+    private typealias Tables = (name: String, paths: [String: String], keys: KeyHolders?, incomplete: [String])
 
     private let kind: Kind
     private let point: RestorePoint
@@ -46,7 +48,7 @@ package struct RestoreSource {
             switch kind {
             case .backup(let path): path
             case .followed(let generation): generation.directory
-            case .nodes(let paths): paths[0]
+            case .nodes(let paths): paths.first { FileManager.default.fileExists(atPath: "\($0)/\(SavedClusterFile.name)") } ?? paths[0]
             }
         let own: String = "\(directory)/\(SavedClusterFile.name)"
         if path == nil, case .followed(let generation) = kind, let text = generation.manifest.clusterFile {
@@ -55,7 +57,9 @@ package struct RestoreSource {
         guard path != nil || FileManager.default.fileExists(atPath: own) else {
             throw .configuration("\(directory) has no \(SavedClusterFile.name): name the new cluster's file with --config")
         }
-        return (try ParsedFile(path: path ?? own), path ?? own)
+        let file: ParsedFile = try ParsedFile(path: path ?? own)
+        guard path == nil, case .nodes(let paths) = kind else { return (file, path ?? own) }
+        return (try failing { try StoppedNodes.presentFile(file, among: paths) }, own)
     }
 
     /// The source itself, if it is a plain backup of these shards.
@@ -81,9 +85,10 @@ package struct RestoreSource {
     /// `directory` exists, and has no tables.
     func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) {
         try failing {
-            let (name, tables, keys): Tables = try prepareTables(in: directory, for: cluster, report: report)
+            let (name, tables, keys, incomplete): Tables = try prepareTables(in: directory, for: cluster, report: report)
             let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
             if keys?.fit(cluster) == true {
+                invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
             } else {
                 let shards: String = cluster.owners.count == 1 ? "one shard" : "\(cluster.owners.count) shards"
@@ -100,7 +105,7 @@ package struct RestoreSource {
             }
             var manifest: BackupManifest = BackupManifest(
                 cluster: name, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
-            if case .backup(let path) = kind { manifest.incomplete = try? BackupManifest.read(path).incomplete }
+            manifest.incomplete = incomplete.isEmpty ? nil : incomplete
             try manifest.write(in: directory, users: try users(report: report))
         }
     }
@@ -123,19 +128,19 @@ package struct RestoreSource {
             let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil)
             let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
             for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
-            if let nodes { Self.describeLosses(of: used, in: nodes, rewind, report) }
+            let incomplete: Set<String> = try nodes.map { try Self.describeLosses(of: used, in: $0, rewind, report) } ?? []
             for shard in rewind.keys.lagging.sorted() {
                 report("\(shard): its log ends before keys have left it, so the keys that are taken from it lack their later writes")
             }
             if !rewind.isWhole {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
-            return (name, Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }, rewind.keys)
+            return (name, Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }, rewind.keys, incomplete.sorted())
         }
         switch kind {
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
-            return (name, tables, nil)
+            return (name, tables, nil, (try? BackupManifest.read(path))?.incomplete ?? [])
         case .followed(let generation):
             try generation.checkFiles()
             generation.notes.forEach(report)
@@ -154,10 +159,21 @@ package struct RestoreSource {
         }
     }
 
-    private static func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void) {
+    /// Returns the shards that may lack acknowledged writes.
+    private static func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void)
+        throws -> Set<String>
+    {
+        let minorities: [String] = try nodes.withoutMajority(upTo: rewind.ends)
+        var incomplete: Set<String> = Set(minorities + rewind.absent)
+        if !minorities.isEmpty {
+            report(
+                "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are no majority of the last members, "
+                    + "so keep what is left of the other nodes")
+        }
         for shard in shards {
             let (name, last): (String, Slot) = (shard.name, shard.log.last)
             if let chosen = nodes.chosenUpTo(in: name), chosen > last {
+                if rewind.ends[name] == last { incomplete.insert(name) }
                 report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(last.next), and \(chosen) slots were chosen")
             }
             if let end = rewind.ends[name], Slot(rewind.cut[name] ?? 0) < end {
@@ -170,6 +186,7 @@ package struct RestoreSource {
             report(
                 "\(name): WRITES MAY BE MISSING, also its parts of transactions: no directory has it, so its keys come from a former shard")
         }
+        return incomplete
     }
 
     private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {

@@ -1,4 +1,5 @@
 import ClusterFile
+import Invariants
 package import Paxos
 import ShardState
 package import Sharding
@@ -27,7 +28,14 @@ package struct Rewind {
         guard isWhole || point == .end else {
             throw ExitFailure.configuration("a table has a transaction already that other shards get only later: name a later instant")
         }
-        added = try rollForward.run()
+        let added: [String: [SlottedEntry]] = try rollForward.run()
+        self.added = added
+        for shard in found.shards {
+            let (slot, parts): (Slot, [OpenTransaction]) = (try shard.table.position().slot, try shard.table.parts())
+            let last: Slot = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
+            invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's decisions")
+            invariant(!parts.contains(where: \.isUndecided), "a restore decides every transaction")
+        }
         var transfers: [String: KeyTransfers] = [:]
         for shard in found.shards { transfers[shard.name] = try shard.table.transfers() }
         keys = logsMayLag || point == .end ? KeyHolders(transfers, laggingIn: cluster) : KeyHolders(transfers)

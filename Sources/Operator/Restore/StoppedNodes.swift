@@ -1,5 +1,6 @@
 import ClusterFile
 import Foundation
+import Invariants
 import Node
 import Paxos
 import ShardState
@@ -17,11 +18,22 @@ struct StoppedNodes {
     private let locks: [NodeLock]
     /// Directories that lack a copy of the map, although others have one.
     private let withoutMap: [String]
+    /// Replicas that are of no group, although their shard has begun.
+    private let leftOut: [StoredReplica]
+    /// Directories without a shard in common show only by their replicas of the map that they are of two clusters.
+    private let hasTwoMaps: Bool
 
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
     init(_ paths: [String], given: ClusterDescription) throws {
         locks = try paths.map { try NodeLock(reading: $0) }
         try paths.forEach(Self.requireReadable)
+        if let path = paths.first(where: NodeRecovery.isUnfinished) {
+            throw ExitFailure.configuration("\(path) is in the middle of a recovery: start its node once, which finishes that")
+        }
+        let mapGroups: [[Configuration.Member]] = paths.compactMap {
+            try? StoredReplica(directory: "\($0)/\(ReplicaPaths.mapFolder)").genesis
+        }
+        hasTwoMaps = Set(mapGroups.filter { !$0.isEmpty }).count > 1
         // A node may have only the map.
         let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
         let directories: [String] = others.isEmpty ? paths : others
@@ -31,7 +43,7 @@ struct StoppedNodes {
         if let other = owners.first(where: { $0 != owners[0] }) {
             throw ExitFailure.configuration("the directories are of two clusters, \(owners[0]) and \(other)")
         }
-        let map: ClusterMap? = try paths.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
+        let map: ClusterMap? = try Self.newestMap(of: paths)
         withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
         let names: Set<String> = Set(all.map(\.owner.shardName))
         let isGiven: Bool = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
@@ -44,7 +56,7 @@ struct StoppedNodes {
             let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.genesis.isEmpty }
             if let other = own.first(where: { $0.genesis != own[0].genesis }) {
                 throw ExitFailure.configuration(
-                    "\(own[0].owner.nodeName) and \(other.owner.nodeName) have two histories of \(shard.name), since one was restored or recovered: restore each by itself"
+                    "\(own[0].owner.nodeName) and \(other.owner.nodeName) have two histories of \(shard.name), since one was restored, was recovered or began empty: restore each by itself"
                 )
             }
             if let best = own.filter(\.hasKeys).max(by: { $0.chosenUpTo < $1.chosenUpTo }) {
@@ -57,6 +69,8 @@ struct StoppedNodes {
                 "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes"
             )
         }
+        let begun: Set<String> = Set(replicas.map(\.best.owner.shardName))
+        leftOut = all.filter { $0.genesis.isEmpty && begun.contains($0.owner.shardName) }
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
     }
 
@@ -70,7 +84,8 @@ struct StoppedNodes {
             var isDirectory: ObjCBool = false
             if files.fileExists(atPath: path, isDirectory: &isDirectory), !isDirectory.boolValue { continue }
             guard (try? files.contentsOfDirectory(atPath: path)) == nil else { continue }
-            throw ExitFailure.inputOutput("can't read \(path), which may have the newest writes: make it readable, or move it away")
+            throw ExitFailure.inputOutput(
+                "can't read \(path), which may have the newest writes: make it readable, or keep it elsewhere to go on without it")
         }
     }
 
@@ -79,14 +94,41 @@ struct StoppedNodes {
         for directory in withoutMap {
             report("\(directory) has no copy of the map: if all the others have missed a merge, leave them out, or its writes are lost")
         }
+        if hasTwoMaps {
+            report(
+                "THE DIRECTORIES MAY BE OF TWO CLUSTERS: their maps have two histories; leave out those from before a restore or a recovery"
+            )
+        }
+        for replica in leftOut { report("\(replica.directory) is left out: that replica has never been a member of its group") }
         for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
         return try replicas.map { (replica, others) throws(StorageError) in
+            invariant(
+                replica.hasKeys && others.allSatisfy { !$0.hasKeys || $0.chosenUpTo <= replica.chosenUpTo },
+                "a table comes from the full replica that has learnt the most")
             let table: BackupTable = BackupTable(path: path(replica.owner.shardName), medium: .operatingSystem())
             let log: BackupLog = try replica.copy(to: table, logPath: table.path + "-log", with: others, medium: .operatingSystem())
             return try LoggedShard(name: replica.owner.shardName, table: table, log: log)
         }
+    }
+
+    /// The shards whose absent replicas may have acknowledged writes by themselves. `ends` are the last slots that the restore wants.
+    func withoutMajority(upTo ends: [String: Slot]) throws -> [String] {
+        try replicas.filter { best, others in
+            guard let end = ends[best.owner.shardName], end >= best.chosenUpTo else { return false }
+            return try !best.meetsEveryQuorum(with: others)
+        }.map(\.best.owner.shardName)
+    }
+
+    /// The newest map of `paths`, with `tls` and the users of a node's `own` file. The rest of that file may be much older.
+    static func presentFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
+        guard let map = try newestMap(of: paths), map.epoch > ClusterMap.firstEpoch else { return own }
+        return map.rows == own.rows ? own : try ParsedFile(text: map.rows.text(withAccessOf: own.text), name: "the map")
+    }
+
+    private static func newestMap(of paths: [String]) throws -> ClusterMap? {
+        try paths.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
     }
 
     /// A witness may know of slots that no directory has.

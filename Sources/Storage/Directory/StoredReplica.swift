@@ -1,3 +1,4 @@
+import Invariants
 package import Paxos
 import SQLite
 
@@ -12,7 +13,9 @@ package struct StoredReplica: Sendable {
     package let isUnborn: Bool
     /// The first members of its group. A restore or a recovery makes another group. Empty if it has never been part of one.
     package let genesis: [Configuration.Member]
-    private let directory: String
+    package let directory: String
+    /// Nil if it does not vote. An older copy, for example, has forgotten what it accepted.
+    private let voter: Life?
     private let compactedUpTo: Slot
 
     private static let pageBytesMax: Int = 4 << 20
@@ -29,6 +32,7 @@ package struct StoredReplica: Sendable {
         (self.directory, owner, chosenUpTo, compactedUpTo) = (directory, identity.owner, acceptor.chosenUpTo, acceptor.compactedUpTo)
         tablePath = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
         isUnborn = acceptor.stage == .bootstrapping || acceptor.stage == .ready
+        voter = acceptor.stage == .bootstrapped ? identity.replica.life : nil
         let hasJoined: Bool = acceptor.stage == .bootstrapped || acceptor.chosenUpTo > .none
         (hasKeys, genesis) = (hasJoined && !identity.replica.incarnation.isWitness, hasJoined ? members : [])
     }
@@ -47,6 +51,12 @@ package struct StoredReplica: Sendable {
 
     /// The log's rows that match their checksums, ascending. A read transaction stays open only for one page.
     package func forEachPage(after first: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
+        try forEachPage(after: first, body, damaged: { _ in })
+    }
+
+    private func forEachPage(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void, damaged: (Slot) -> Void)
+        throws(StorageError)
+    {
         let segments: String = "SELECT number, position, segment_slots FROM log_segments, log_places ORDER BY number"
         let all: [(first: Int64, place: Int64, count: Int64)]? = try read { (connection) throws(SQLiteError) in
             try connection.rows(segments) { ($0.integer(0) &* $0.integer(2), $0.integer(1) &* $0.integer(2), $0.integer(2)) }
@@ -61,8 +71,12 @@ package struct StoredReplica: Sendable {
                     var byteCount: Int = 0
                     while try statement.step(), case let index = statement.integer(7) &- segment.place, offset..<segment.count ~= index {
                         guard byteCount < Self.pageBytesMax else { return index }
-                        guard statement.integer(0) == segment.first &+ index, let row = LogRow.entry(statement), row.slot > compactedUpTo
-                        else { continue }
+                        let slot: Slot = Slot(statement.unsigned(0))
+                        guard statement.integer(0) == segment.first &+ index, slot > compactedUpTo else { continue }
+                        guard let row = LogRow.entry(statement) else {
+                            damaged(slot)
+                            continue
+                        }
                         page.append(row)
                         byteCount += row.entry.byteCount
                     }
@@ -78,6 +92,30 @@ package struct StoredReplica: Sendable {
         try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) in
             try stored(ledgerPath) { () throws(SQLiteError) in try body(connection) }
         }
+    }
+
+    /// Whether every quorum that may have chosen a slot behind `chosenUpTo` includes this replica or one of the `others` of its group.
+    /// A change of members counts once one of them has accepted it, since the new members may have gone on without them.
+    package func meetsEveryQuorum(with others: [StoredReplica]) throws(StorageError) -> Bool {
+        let recorded: GroupRecord? = try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) in
+            try GroupRecord.read(connection, ledgerPath)
+        }
+        guard let recorded else { return false }
+        let alpha: UInt64 = UInt64(recorded.settings.last?.settings.alpha ?? Settings().alpha)
+        let governing: Int? = recorded.configurations.lastIndex { $0.slot.rawValue &+ alpha <= chosenUpTo.rawValue &+ 1 }
+        var configurations: [Configuration] = recorded.configurations.dropFirst(governing ?? 0).map(\.configuration)
+        var voters: Set<Life> = []
+        for replica in [self] + others {
+            var isWhole: Bool = true
+            func take(_ rows: [SlottedEntry]) {
+                for row in rows where row.slot > chosenUpTo {
+                    if case .configuration(let next) = row.entry.content { configurations.append(next) }
+                }
+            }
+            try replica.forEachPage(after: chosenUpTo, take, damaged: { if $0 > chosenUpTo { isWhole = false } })
+            if isWhole, let voter = replica.voter { voters.insert(voter) }
+        }
+        return !configurations.isEmpty && configurations.allSatisfy { $0.voterCount - voters.count(where: $0.isVoter) < $0.quorum }
     }
 
     /// Like `forEachPage`, but behind `chosenUpTo` each slot has the entry with the highest ballot that any of these replicas has.
@@ -103,6 +141,7 @@ package struct StoredReplica: Sendable {
     package func copy(to table: BackupTable, logPath: String, with others: [StoredReplica], medium: StorageMedium) throws(StorageError)
         -> BackupLog
     {
+        invariant(others.allSatisfy { $0.genesis == genesis }, "only the logs of one group are merged")
         let chosenSomewhere: Slot = others.map(\.chosenUpTo).reduce(chosenUpTo, max)
         let applied: Slot? = try Reading.file(tablePath, .table) { (connection) throws(StorageError) in
             try TableState.read(connection, tablePath)?.appliedUpTo ?? .none
@@ -113,6 +152,7 @@ package struct StoredReplica: Sendable {
             var page: [SlottedEntry] = []
             for row in rows where !hasHole {
                 let next: Slot = log.last.advanced(by: page.count + 1)
+                guard row.slot >= next else { throw .damaged(ledgerPath, "its log has slot \(row.slot) out of order") }
                 if row.slot > next, row.slot <= (applied ?? .none).next {
                     (log, page) = (BackupLog(path: logPath, after: row.slot.advanced(by: -1), medium: medium), [])
                 } else if row.slot > next, next <= chosenSomewhere {
@@ -124,6 +164,7 @@ package struct StoredReplica: Sendable {
                 }
                 page.append(row)
             }
+            invariant(page.last?.slot ?? log.last == log.last.advanced(by: page.count), "a merged log has no gap")
             try log.append(page)
         }
         if let applied, log.last < applied { log = BackupLog(path: logPath, after: applied, medium: medium) }
