@@ -24,6 +24,9 @@ package struct StoredReplica: Sendable {
         let path: String = ReplicaDirectory.ledgerPath(directory)
         let found: (Identity, Acceptor, [Configuration.Member])?? = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
             guard let identity = try Identity.read(connection, path), let acceptor = try Acceptor.read(connection, path) else { return nil }
+            // Only a first member has the table `genesis`. A later one has got the first configuration with its snapshot.
+            let first: ChosenConfiguration? = try Members.configurations(connection, path).first { $0.slot == .none }
+            if let first { return (identity, acceptor, first.configuration.members) }
             return (identity, acceptor, try Members.genesis(connection, path))
         }
         guard let found, let (identity, acceptor, members) = found else {
