@@ -12,6 +12,10 @@ struct Apply: ParsableCommand {
     @Option(help: "The cluster file.", completion: .file())
     var config: String
 
+    @Option(
+        help: ArgumentHelp("The present client address of a node, if the file gives all running nodes new ones.", valueName: "host:port"))
+    var endpoint: String?
+
     @Flag(help: "Only print what would happen.")
     var plan = false
 
@@ -24,7 +28,8 @@ struct Apply: ParsableCommand {
     @OptionGroup var login: Login
 
     func run() throws {
-        var change = try ClusterChange(configurationPath: config, access: login.access(endpoint: ""), epoch: epoch, waitSeconds: wait)
+        var change = try ClusterChange(
+            configurationPath: config, access: login.access(endpoint: endpoint ?? ""), epoch: epoch, waitSeconds: wait)
         let hasWork: Bool = try change.showPlan()
         guard !plan else { return }
         if hasWork { try change.run() } else { change.deleteRemovedShards() }

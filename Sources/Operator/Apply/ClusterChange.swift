@@ -16,7 +16,7 @@ package struct ClusterChange {
     private static let interval: UInt32 = 300_000
     private static let electionSecondsMax: Int = 10
 
-    /// `access` needs no endpoint: the cluster file names the nodes. `waitSeconds` is the timeout for a move without progress. With `epoch`, the map has to be
+    /// `access` needs an endpoint only if no node has the address in the file yet. `waitSeconds` is the timeout for a move without progress. With `epoch`, the map has to be
     /// at that epoch.
     package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int) throws(ExitFailure) {
         try self.init(

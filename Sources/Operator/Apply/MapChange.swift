@@ -23,6 +23,7 @@ struct MapChange {
     /// A new cluster needs time to create its map, and so does an election.
     private static let readingSeconds = 10
     private static let timeoutSeconds = 30
+    private static let endpointAdvice: String = "if the file changes addresses, name a present one with decree apply --endpoint HOST:PORT"
 
     /// Reads the map, and asks the nodes. Throws if a node rejects the file.
     init(_ given: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
@@ -30,12 +31,14 @@ struct MapChange {
         self.path = path
         self.access = access
         self.waitSeconds = waitSeconds
-        try Self.checkNodes(ClusterStatus.gather(file.cluster, access), path)
-        let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readingSeconds)) { .gather(file.cluster, access) }
+        let present: [String: Address] = try Self.presentAddresses(access, file.cluster, path)
+        func gather() -> ClusterStatus { .gather(given.cluster, access, at: present) }
+        try Self.checkNodes(gather(), path)
+        let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readingSeconds), status: gather)
         let former = try ClusterMap(json: json.text ?? "")
         let running =
             if former.epoch > ClusterMap.firstEpoch { try former.rows.cluster(source: "the map") } else {
-                try Self.cluster(of: node, ClusterStatus.gather(file.cluster, access), access)
+                try Self.cluster(of: node, gather(), access)
             }
         let status = Self.status(file.cluster, running, access)
         // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
@@ -152,6 +155,25 @@ struct MapChange {
         return try ParsedFile(text: text ?? "", name: "the cluster file of \(node)").cluster
     }
 
+    /// The nodes' client addresses, as the node at the endpoint knows them. An interrupted run may have moved that node already.
+    private static func presentAddresses(_ access: NodeAccess, _ cluster: ClusterDescription, _ path: String) throws(ExitFailure)
+        -> [String: Address]
+    {
+        guard !access.endpoint.isEmpty else { return [:] }
+        let status: ClusterStatus
+        do throws(ExitFailure) { status = try ClusterStatus.gather(from: access) } catch {
+            guard error.isUnavailable else { throw error }
+            printNow("\(access.endpoint) gives no status: going on with the addresses of \(path)")
+            return [:]
+        }
+        guard status.cluster == cluster.name else {
+            throw .configuration("\(access.endpoint) belongs to cluster \(status.cluster), and \(path) describes \(cluster.name)")
+        }
+        var addresses: [String: Address] = [:]
+        for node in status.nodes where node.status != nil { addresses[node.name] = try? Address(client: node.client) }
+        return addresses
+    }
+
     /// A node that does not answer at its new address may still listen at its former one.
     private static func status(_ cluster: ClusterDescription, _ running: ClusterDescription, _ access: NodeAccess) -> ClusterStatus {
         let status = ClusterStatus.gather(cluster, access)
@@ -161,7 +183,7 @@ struct MapChange {
 
     private static func checkNodes(_ status: ClusterStatus, _ path: String) throws(ExitFailure) {
         guard status.nodes.contains(where: { $0.status != nil }) else {
-            throw .unavailable("no node of \(path) answers: \(status.nodes.first?.error ?? "it names none")")
+            throw .unavailable("no node of \(path) answers: \(status.nodes.first?.error ?? "it names none"); \(endpointAdvice)")
         }
         try status.requireOneHistory()
         for node in status.nodes {
@@ -178,7 +200,7 @@ struct MapChange {
         _ arguments: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
     ) throws(ExitFailure) -> (node: String, reply: Reply) {
         let deadline = time(nil) + seconds
-        var reason = "the cluster has no map yet: all nodes have to run this release, and to reach each other once"
+        var reason = "the cluster has no map yet: all nodes have to run this release, and to reach each other once; \(endpointAdvice)"
         repeat {
             let status = gather()
             let informed = status.nodes.filter { $0.status?.map?.epoch ?? 0 > 0 }
