@@ -53,8 +53,13 @@ struct Serve: AsyncParsableCommand {
     func run() async throws {
         let (node, data): (String, String) = (node ?? SingleNode.name, data ?? SingleNode.directory)
         if config == nil, join == nil {
+            let isNew: Bool = !FileManager.default.fileExists(atPath: data + "/cluster.yaml")
             let address: String = try SingleNode.prepare(data + "/cluster.yaml", node: node, port: port)
             printNow("\(node) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: data).path)")
+            if isNew {
+                printNow(
+                    "This is a new, empty cluster. A node that has lost its directory needs --join HOST:PORT and a new --data instead.")
+            }
         }
         let config = config ?? data + "/cluster.yaml"
         if let join {

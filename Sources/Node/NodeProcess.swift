@@ -32,6 +32,11 @@ package enum NodeProcess {
                 await node.stop()
                 LineOutput.standardError.flush()
                 return
+            case .fail(let failure):
+                manager?.notifyStopping()
+                await node.stop()
+                LineOutput.standardError.flush()
+                throw failure
             case .restart:
                 log.notice("starts again with new settings")
                 await node.stop()

@@ -75,6 +75,12 @@ package final class RunningNode: Sendable {
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, control: control)
         following = Task { await follower.run() }
         polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
+        guard control == nil else { return }
+        // No process ends an embedded node that must not serve.
+        Task { [weak self, following] in
+            await following.value
+            await self?.stop()
+        }
     }
 
     /// Executes a command from this process, for any key of the cluster.

@@ -53,7 +53,8 @@ extension ClusterDescription {
                 "the nodes know the keys of \(old.name) as '\(old.text)': first write '\(new.text)' into each node's file, and start them all again"
         }
         if let name = added.map(\.name).first(where: originals.map(\.name).contains) {
-            return "the node's own file lacks the line added: with \(name): write it there, and start the node with an empty directory"
+            return
+                "the node's own file lacks the line added: with \(name): write it there, move the node's directory away and keep it, and start the node again"
         }
         let changed = ranges.first { !former.contains($0) } ?? former.first { !ranges.contains($0) } ?? ""
         return

@@ -27,8 +27,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     /// The end of a message about the ledger at `path`, which may have forgotten what the replica promised or accepted.
     static func mustNotVote(_ path: String) -> String {
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "its directory"
-        return "this replica must not vote: move \(directory) away, start the node with an empty one, and give it its place again: "
-            + "decree replace --endpoint HOST:PORT --node NAME"
+        return "this replica must not vote: move \(directory) away, and keep it. If the shard has no other replica, restore a backup. "
+            + "Otherwise start the node, and give it its place again: decree replace --endpoint HOST:PORT --node NAME"
     }
 
     static func damaged(_ path: String, _ problem: String) -> StorageError { StorageError(.damaged, "\(path): \(problem)") }

@@ -6,7 +6,7 @@ import Wire
 struct FrameAssembler {
     private let codec: FrameCodec
     private let frameByteCountMax: Int
-    private var pending = ByteBuffer()
+    private(set) var pending = ByteBuffer()
 
     init(codec: FrameCodec, frameByteCountMax: Int) {
         self.codec = codec

@@ -152,7 +152,7 @@ final class PeerLink {
         guard datagramAddress != nil, let number = reachability?.nextProbe() else { return }
         let hello = codec.hello
         let header = FrameHeader.byteCount(of: codec.version(for: peer)) + Section.headerByteCount
-        let padding = datagramByteCountMax - header - 8 - (hello == nil ? 0 : Hello.byteCount)
+        let padding = datagramByteCountMax - header - 8 - (hello?.byteCount ?? 0)
         _ = batch.append(LinkMessage.probe(number: number, hello: hello, padding: padding))
     }
 

@@ -101,6 +101,13 @@ extension PeerTransport: StreamDelegate {
 
     func stream(_ stream: StreamHandler, failed error: WireError) {
         counts.drop(error, "closed a connection from \(Self.name(of: stream.channel?.remoteAddress)): \(error)")
+        guard case .unknownSender(let sender) = error, let hello = codec.helloOfUnknownSender(in: stream.unread),
+            stream.certifiedNames?.contains(where: { FrameCodec.hash(ofName: $0) == hello.name }) ?? true
+        else { return }
+        handlers.onUnknownCaller(
+            UnknownCaller(
+                node: sender, host: stream.channel?.remoteAddress?.ipAddress ?? "an unknown address", cluster: hello.cluster,
+                ownCluster: codec.clusterIdentity, mapEpoch: hello.mapEpoch))
     }
 
     static func name(of address: SocketAddress?) -> String {

@@ -21,6 +21,8 @@ package struct TransportHandlers {
     package let onConnected: () -> Void
     /// A peer's map of this epoch says that this node has been removed.
     package let onRemoved: (NodeID, _ epoch: UInt64) -> Void
+    /// Comes each time that the caller dials. Its connection is closed.
+    package let onUnknownCaller: (UnknownCaller) -> Void
     /// Takes one line. Lines that unknown senders can cause come at a bounded rate.
     package let log: (String) -> Void
 
@@ -28,9 +30,11 @@ package struct TransportHandlers {
         onEnvelope: @escaping (Envelope, ShardID) -> Void, onService: @escaping (ServiceMessage, NodeID, ShardID) -> Void,
         onNodeMessage: @escaping (NodeMessage, NodeID) -> Void = { _, _ in },
         onBroadcast: @escaping (Broadcast, NodeID) -> Void = { _, _ in }, onStreamsChanged: @escaping ([NodeID]) -> Void = { _ in },
-        onConnected: @escaping () -> Void = {}, onRemoved: @escaping (NodeID, UInt64) -> Void = { _, _ in }, log: @escaping (String) -> Void
+        onConnected: @escaping () -> Void = {}, onRemoved: @escaping (NodeID, UInt64) -> Void = { _, _ in },
+        onUnknownCaller: @escaping (UnknownCaller) -> Void = { _ in }, log: @escaping (String) -> Void
     ) {
         (self.onConnected, self.onRemoved) = (onConnected, onRemoved)
+        self.onUnknownCaller = onUnknownCaller
         self.onEnvelope = onEnvelope
         self.onService = onService
         self.onNodeMessage = onNodeMessage
@@ -118,8 +122,9 @@ package final class PeerTransport: NetworkPort {
         }
     }
 
-    /// These nodes are told when they connect.
+    /// Every hello names the map's epoch. The nodes that the map has removed are told when they connect.
     package func useRemoved(_ nodes: [NodeID: String], epoch: UInt64) {
+        codec.mapEpoch = epoch
         for (id, name) in nodes { codec.add(id, named: name) }
         removed = nodes.mapValues { _ in epoch }
     }

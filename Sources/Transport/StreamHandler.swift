@@ -35,6 +35,9 @@ final class StreamHandler: ChannelInboundHandler {
         self.assembler = assembler
     }
 
+    /// Begins with the frame whose header has been refused, if there is one.
+    var unread: ByteBuffer { assembler.pending }
+
     func close() { channel?.close(promise: nil) }
 
     func channelActive(context: ChannelHandlerContext) {

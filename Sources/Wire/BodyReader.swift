@@ -77,12 +77,7 @@ struct BodyReader {
     /// All remaining bytes.
     mutating func rest() -> [UInt8] { bytes.readBytes(length: bytes.readableBytes) ?? [] }
 
-    /// Skips all remaining bytes, and returns how many there were.
-    mutating func skipRest() -> Int {
-        let skipped = remaining
-        bytes.moveReaderIndex(forwardBy: skipped)
-        return skipped
-    }
+    mutating func skipRest() { bytes.moveReaderIndex(forwardBy: remaining) }
 
     func finish() throws(WireError) {
         guard remaining == 0 else { throw .malformed("bytes after the end of a message") }

@@ -21,6 +21,7 @@ package final class FrameCodec {
     /// The cluster's identity. It is fixed at the cluster's bootstrap, and stays the same for as long as the cluster exists. 0 while this
     /// node does not know it.
     package var clusterIdentity: UInt64 = 0
+    package var mapEpoch: UInt64 = 0
 
     private struct Peer {
         /// The version of the frames that are sent to the peer.
@@ -49,8 +50,10 @@ package final class FrameCodec {
     package func add(_ node: NodeID, named name: String) {
         names += repeatElement(0, count: max(0, Int(node.rawValue) + 1 - names.count))
         peers += repeatElement(Peer(), count: names.count - peers.count)
-        names[Int(node.rawValue)] = UInt32(truncatingIfNeeded: Checksum.of(Array(name.utf8)))
+        names[Int(node.rawValue)] = Self.hash(ofName: name)
     }
+
+    package static func hash(ofName name: String) -> UInt32 { UInt32(truncatingIfNeeded: Checksum.of(Array(name.utf8))) }
 
     // MARK: Versions
 
@@ -59,7 +62,7 @@ package final class FrameCodec {
         guard newestVersion > WireVersion.first else { return nil }
         return Hello(
             newestVersion: newestVersion, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shards,
-            name: names[Int(node.rawValue)])
+            name: names[Int(node.rawValue)], mapEpoch: mapEpoch)
     }
 
     /// Records the hello of a peer's probe. Nil means that the peer speaks version 3 only. Throws if the peer does not belong to this cluster.
@@ -138,7 +141,21 @@ package final class FrameCodec {
         guard checksum == header.checksum else { throw .checksum }
         buffer.moveReaderIndex(forwardBy: header.byteCount)
         guard let sections = buffer.readSlice(length: header.payloadByteCount) else { throw .truncated }
-        return Frame(header, sections: sections, senderLevel: peers[Int(header.sender.rawValue)].supportedLevel)
+        let place: Int = Int(header.sender.rawValue)
+        return Frame(header, sections: sections, senderLevel: place < peers.count ? peers[place].supportedLevel : .first)
+    }
+
+    /// The hello in the frame that the buffer begins with, if it is from a further node of a cluster with this one's name and shards, and
+    /// is meant for this node. `header` refuses such a frame.
+    package func helloOfUnknownSender(in buffer: ByteBuffer) -> Hello? {
+        var buffer: ByteBuffer = buffer
+        guard let header = try? FrameHeader(peeking: buffer, newestVersion: newestVersion), header.receiver == node,
+            Int(header.sender.rawValue) >= names.count, var frame = try? readFrame(from: &buffer, header: header)
+        else { return nil }
+        while let section = try? frame.nextSection() {
+            if case .link(.probe(_, let hello?, _)) = section, hello.shards == shards { return hello }
+        }
+        return nil
     }
 
     /// Checks that this node may accept the frame's messages from replicas and clients. It always accepts those from transports.

@@ -5,9 +5,9 @@ package import Paxos
 /// receives there. Later versions may add fields after these.
 ///
 ///     newest version u8 (never 0), supported feature level u16, identity of the cluster u64 (0: not known yet),
-///     checksum of the cluster's name and shards u64, hash of the sender's name u32
+///     checksum of the cluster's name and shards u64, hash of the sender's name u32, epoch of the sender's map u64 (left out if 0)
 package struct Hello: Hashable, Sendable {
-    package static let byteCount = 23
+    private static let byteCountMin: Int = 23
 
     package let newestVersion: UInt8
     package let supportedLevel: FeatureLevel
@@ -16,26 +16,34 @@ package struct Hello: Hashable, Sendable {
     /// would answer from its own.
     package let shards: UInt64
     package let name: UInt32
+    /// 0 if the sender has no map, or is older than release 0.4.0.
+    package private(set) var mapEpoch: UInt64
 
-    package init(newestVersion: UInt8, supportedLevel: FeatureLevel, cluster: UInt64, shards: UInt64, name: UInt32) {
+    package init(newestVersion: UInt8, supportedLevel: FeatureLevel, cluster: UInt64, shards: UInt64, name: UInt32, mapEpoch: UInt64 = 0) {
         self.newestVersion = newestVersion
         self.supportedLevel = supportedLevel
         self.cluster = cluster
         self.shards = shards
         self.name = name
+        self.mapEpoch = mapEpoch
     }
+
+    package var byteCount: Int { Self.byteCountMin + (mapEpoch == 0 ? 0 : 8) }
 
     func write(to bytes: inout ByteBuffer) {
         bytes.writeMultipleIntegers(newestVersion, supportedLevel.rawValue, cluster, shards, name, endianness: .little)
+        if mapEpoch != 0 { bytes.writeLittle(mapEpoch) }
     }
 
     /// Nil if the sender knows of no other version.
     static func read(from reader: inout BodyReader) throws(WireError) -> Hello? {
-        guard reader.remaining >= byteCount else { return nil }
+        guard reader.remaining >= byteCountMin else { return nil }
         let version: UInt8 = try reader.integer()
         guard version > 0 else { return nil }
-        return Hello(
+        var hello: Hello = Hello(
             newestVersion: version, supportedLevel: FeatureLevel(rawValue: try reader.integer()), cluster: try reader.integer(),
             shards: try reader.integer(), name: try reader.integer())
+        if reader.remaining >= 8 { hello.mapEpoch = try reader.integer() }
+        return hello
     }
 }

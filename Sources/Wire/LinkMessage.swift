@@ -60,8 +60,8 @@ extension LinkMessage {
             let number = try reader.integer(as: UInt64.self)
             let rest = reader.remaining
             let hello = try Hello.read(from: &reader)
-            let padding = reader.skipRest()
-            self = .probe(number: number, hello: hello, padding: hello == nil ? rest : padding)
+            reader.skipRest()
+            self = .probe(number: number, hello: hello, padding: rest - (hello?.byteCount ?? 0))
         case .echo: self = .echo(number: try reader.integer())
         case .removed: self = .removed(epoch: try reader.integer())
         case .datagramKey:

@@ -43,7 +43,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
         guard FileManager.default.fileExists(atPath: path) else { return nil }
         guard let data = FileManager.default.contents(atPath: path), let copy = try? JSONDecoder().decode(MapCopy.self, from: data) else {
             throw .inputOutput(
-                "\(path) can't be read as a copy of the map: delete it, and start with the cluster file that was applied last")
+                "\(path) can't be read as a copy of the map: rename it, and start with the cluster file that was applied last")
         }
         return copy
     }

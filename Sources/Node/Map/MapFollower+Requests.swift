@@ -103,7 +103,11 @@ extension MapFollower {
             do throws(ExitFailure) {
                 try file.store(at: next.path)
                 next.file = file
-            } catch { reply = .progress("keeps its former cluster file, and starts from its copy of the map: \(error)") }
+            } catch {
+                reply = .progress(
+                    "keeps its former cluster file, and starts from its copy of the map: \(error); copy the new file there, since a new disk needs it"
+                )
+            }
         }
         try await adopt(next, map: map)
         restartIfNeeded()

@@ -2,6 +2,7 @@ import ClusterFile
 import Logging
 import Paxos
 import Sharding
+import Transport
 
 /// Applies the map's changes to a running node, and answers operators' requests about the map. `run` handles one event at a time.
 actor MapFollower {
@@ -49,6 +50,8 @@ actor MapFollower {
                 await show()
             case .removed(let peer, let epoch):
                 if !isOver, epoch > self.epoch { leave(saying: "the map of \(configuration.cluster.node(peer)?.name ?? "a peer")") }
+            case .called(let caller):
+                if !isOver { await called(by: caller) }
             case .request(let request, let answer):
                 let reply = isOver ? NodeRequests.busy : await reply(to: request)
                 await show()
@@ -114,9 +117,29 @@ actor MapFollower {
     /// A node that has never had a map may be one that `decree apply` is about to bring back.
     private func leave(saying witness: String) {
         guard !exchange(&knowsOfRemoval, with: true) else { return }
-        let advice: String = epoch == 0 ? "it waits until decree apply adds it again" : "its directory is of no more use"
+        let advice: String = epoch == 0 ? "it waits until decree apply adds it again" : adviceAfterRemoval
         parts.log.error("this node has been removed from the cluster, says \(witness): \(advice)")
         if epoch > 0 { end(.stop(reason: "this node has been removed")) }
+    }
+
+    /// `decree apply` takes a running node's replicas away before it removes the node. `decree recover` does not.
+    private var adviceAfterRemoval: String {
+        let directory: String = configuration.directory
+        guard (try? ReplicaPaths.all(in: directory)) != nil else { return "it has no replica of a shard left" }
+        return "keep \(directory). After a decree recover it may have acknowledged writes that the cluster lacks: "
+            + "decree restore --from \(directory) --config \(configuration.path) --out saved makes a backup of it"
+    }
+
+    private func called(by caller: UnknownCaller) async {
+        guard let second = SecondCluster(shownBy: caller, configuration, ledgers: parts.storage.openedLedgers) else { return }
+        // A new node may have got this cluster's own map before this node has. Without an answer, the next call decides.
+        let map: ClusterMap?
+        do throws(ExitFailure) { map = try await table.read() } catch { return }
+        if let map, SecondCluster.has(caller.node, map.rows) { return }
+        do throws(ExitFailure) { try second.mark() } catch { parts.log.error("\(error)") }
+        guard control == nil else { return end(.fail(.configuration(second.advice))) }
+        parts.log.critical("\(second.advice)")
+        parts.requests.finish()
     }
 
     private var hasNewSettings: Bool { started.needsRestart(for: configuration.cluster.withAccess(of: started)) }

@@ -2,6 +2,7 @@ import Paxos
 import Replica
 import Routing
 import Synchronization
+import Transport
 
 /// The queue of a node's `MapFollower`. May be used on any thread.
 final class NodeRequests: Sendable {
@@ -10,6 +11,7 @@ final class NodeRequests: Sendable {
         case found(ClusterMap)
         /// A peer's map says that this node has been removed.
         case removed(by: NodeID, epoch: UInt64)
+        case called(by: UnknownCaller)
     }
 
     static let busy = AdministrationReply.refused("BUSY this node is stopping, or has many such requests waiting; try again")
@@ -28,6 +30,8 @@ final class NodeRequests: Sendable {
     func found(_ map: ClusterMap) { queue.continuation.yield(.found(map)) }
 
     func removed(by peer: NodeID, epoch: UInt64) { queue.continuation.yield(.removed(by: peer, epoch: epoch)) }
+
+    func called(by caller: UnknownCaller) { queue.continuation.yield(.called(by: caller)) }
 
     func finish() {
         finished.store(true, ordering: .relaxed)

@@ -34,7 +34,7 @@ actor NodeUsers {
     static func copy(in directory: String) throws(ExitFailure) -> UserChanges {
         guard FileManager.default.fileExists(atPath: path(directory)) else { return UserChanges() }
         guard let copy = (try? FileText.read(path(directory))).flatMap(decoded) else {
-            throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or delete it")
+            throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
         }
         return copy
     }

@@ -154,6 +154,9 @@ final class NodeStorage: Sendable {
 
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
 
+    /// What each ledger held when it was opened.
+    var openedLedgers: [LedgerState] { replicas.withLock { $0.values.map(\.files.state) } }
+
     /// How long the commits of each shard's ledger took, by the shard's name.
     var commitTimes: [String: DurationHistogram] {
         Dictionary(uniqueKeysWithValues: replicas.withLock { $0 }.values.map { ($0.shard.name, $0.files.ledger.commitTimes) })
@@ -241,10 +244,11 @@ final class NodeStorage: Sendable {
         lock.release()
     }
 
-    /// Refuses a directory that holds an unfinished restore, or a replica of a shard that the cluster file does not list. Otherwise a shard
+    /// Refuses a directory that holds an unfinished restore, a second cluster, or a replica of a shard that the cluster file does not list. Otherwise a shard
     /// that was renamed in the cluster file would silently start empty, and a removed shard would be forgotten.
     static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
         guard !RestoreMark.stands(in: directory) else { throw StorageError(.foreign, RestoreMark.problem(directory)) }
+        try SecondCluster.checkIsUnmarked(directory)
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let known = Set((cluster.shards + cluster.removedShards).map(\.name))
         let isReplica = { (name: String) in FileManager.default.fileExists(atPath: "\(directory)/\(name)/ledger.sqlite") }

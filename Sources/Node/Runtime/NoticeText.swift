@@ -38,7 +38,7 @@ enum NoticeText {
     static func olderCopy(rememberedBy node: NodeID, _ cluster: ClusterDescription) -> String {
         """
         its directory is an older copy: \(cluster.node(node)?.name ?? "\(node)") remembers more of it than it holds; stop the node, move this \
-        shard's directory away, start it, and run decree replace
+        shard's directory away and keep it, start the node, and run decree replace
         """
     }
 
@@ -64,8 +64,8 @@ enum NoticeText {
                 "\(name(node)) is in a group that does without this node: decree apply gives it a place, or removes this replica"
             case .knowsNothing(let node):
                 """
-                \(name(node)) is in a group that its ledger knows nothing of: stop the node, move this shard's directory away, start it, \
-                and run decree replace
+                \(name(node)) is in a group that its ledger knows nothing of: stop the node, move this shard's directory away and keep it, \
+                start the node, and run decree replace
                 """
             case .olderCopy(let evidence, let node): "\(olderCopy(rememberedBy: node, cluster)) (it lacks \(text(evidence)))"
             }
@@ -81,7 +81,7 @@ enum NoticeText {
             switch refusal {
             case .doesNotLead: "this replica does not lead, or not yet"
             case .isNoMember: "it is no other member of this group"
-            case .hasNoNewcomer: "no new directory of it has been heard of: start it with an empty one first"
+            case .hasNoNewcomer: "no new directory of it has been heard of: start it with an empty one first, and keep the former one"
             case .mayBeAlive: "the member that it would replace may be alive: ask again once it has been silent for a while"
             case .isTooOld(let level): "its release does not know feature level \(level): upgrade it to \(level.release) first"
             case .changeUnderWay: "another change of members is under way"
@@ -119,7 +119,8 @@ enum NoticeText {
         case .logTooLarge(let node, let slot):
             "the log has reached log-bytes, and \(name(node)), which needs it from slot \(slot) on, has to take a newer snapshot"
         case .joined: "this replica has got a place in its group"
-        case .tooManyWitnesses: "most replicas were made as witnesses: start the nodes with one cluster file and empty directories"
+        case .tooManyWitnesses:
+            "most replicas were made as witnesses: stop the nodes, move only this shard's directories away, and start them with one cluster file"
         case .differsInOrigin(let node): "\(name(node)) began with another backup, or with none: they are not born together"
         }
     }

@@ -4,6 +4,7 @@ import ClusterFile
 package struct ProcessControl: Sendable {
     enum Request: Hashable, Sendable {
         case stop(reason: String)
+        case fail(ExitFailure)
         case restart
         /// Start again as a cluster of one node.
         case recover

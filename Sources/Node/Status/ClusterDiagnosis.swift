@@ -151,7 +151,7 @@ package struct ClusterDiagnosis {
             case .twoOrigins:
                 (
                     .failure, "\(names) can't begin: \(its) nodes were not all restored from the same backup.",
-                    "Stop the nodes, and restore the same backup into an empty directory for each."
+                    "Stop the nodes, and restore the same backup into a new directory for each. Keep the present ones until the cluster serves."
                 )
             case .noLeader:
                 (
@@ -162,7 +162,9 @@ package struct ClusterDiagnosis {
                 (
                     .failure,
                     "\(names): \(nodes.map { NameList.text($0) }.joined(separator: " on one side, and ")) on the other, are two clusters.",
-                    "One of them was restored or recovered. Stop the nodes that still have their former directories, and start them with empty ones."
+                    "One was restored, was recovered or began empty, and each may have writes that the other lacks (\(keyCounts(of: nodes))). "
+                        + "Stop the side that you give up, move its directories away, and keep them. "
+                        + "Start its nodes with --join and the client address of a node that stays, and run decree replace for each."
                 )
             case .noRoom:
                 (
@@ -201,6 +203,14 @@ package struct ClusterDiagnosis {
                 )
             }
         return ClusterFinding(weight: weight, text: text, advice: advice)
+    }
+
+    private func keyCounts(of sides: [[String]]) -> String {
+        sides.map { side in
+            let replicas: [StatusDocument.Shard] = status.nodes.filter { side.contains($0.name) }.flatMap { $0.status?.shards ?? [] }
+            let counts: [String: UInt64] = Dictionary(replicas.map { ($0.name, $0.keyCount ?? 0) }, uniquingKeysWith: max)
+            return "keys on \(NameList.text(side)): \(counts.values.reduce(0, &+))"
+        }.joined(separator: "; ")
     }
 
     /// For the first shards whose leaders have transactions that wait for their decisions.

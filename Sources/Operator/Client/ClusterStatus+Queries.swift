@@ -67,7 +67,7 @@ extension ClusterStatus {
         for (ordinal, shard) in shardNames.enumerated() {
             guard case let sides = row(ordinal).histories(of: shard), sides.count > 1 else { continue }
             throw .unavailable(
-                "\(sides[0][0]) and \(sides[1][0]) are of two clusters, since one was restored or recovered: stop the nodes that still have their former directories"
+                "\(sides[0][0]) and \(sides[1][0]) are of two clusters, since one was restored, was recovered or began empty: decree status says what each has, and what to do"
             )
         }
     }

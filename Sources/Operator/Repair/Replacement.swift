@@ -30,7 +30,7 @@ package struct Replacement {
             guard forgotten.isEmpty else {
                 throw .inputOutput(
                     "\(node)'s directory of \(forgotten.joined(separator: ", ")) has forgotten what it promised: stop the node, move that "
-                        + "directory away, start the node, and run this again")
+                        + "directory away and keep it, start the node, and run this again")
             }
             for (shard, step) in steps { perform(step, shard, status) }
             if steps.allSatisfy({ $0.1 == .votes }) { return printNow("\(node) votes in every shard") }
@@ -53,7 +53,7 @@ package struct Replacement {
         }
         guard answer.status != nil else {
             throw .unavailable(
-                "\(node) does not answer (\(answer.error ?? "no answer")): move its old directory away and start it with an empty one first"
+                "\(node) does not answer (\(answer.error ?? "no answer")): start it first, with an empty directory only if its own is lost"
             )
         }
     }

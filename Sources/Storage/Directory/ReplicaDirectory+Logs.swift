@@ -12,8 +12,8 @@ extension ReplicaDirectory {
         guard let frame = log.firstBad, log.losesSyncedCommits else { return log.hasTornTail }
         throw StorageError(
             .damaged,
-            "\(ledgerPath)-wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop; this replica must not "
-                + "vote: move its directory away and replace the replica")
+            "\(ledgerPath)-wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop; "
+                + StorageError.mustNotVote(ledgerPath))
     }
 
     /// Reads a table's write-ahead log. If SQLite would lose commits from it, the table's file may have pages that are newer than the commits that

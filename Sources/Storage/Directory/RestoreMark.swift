@@ -24,7 +24,7 @@ package struct RestoreMark {
     }
 
     package static func problem(_ directory: String) -> String {
-        "\(directory) holds half a restore: run decree restore again, which begins anew, or delete all that is in it"
+        "\(directory) holds half a restore: run decree restore again, which begins anew, or name another directory"
     }
 
     /// Deletes what an earlier attempt has left, and makes the mark, which is durable on return. `directory` exists, and the caller holds its
@@ -54,7 +54,7 @@ package struct RestoreMark {
                 guard name == Self.scratch || Self.prefixes.contains(where: { file.hasPrefix($0) }) else {
                     throw StorageError(
                         .foreign,
-                        "\(directory)/\(name)/\(file) is nothing that a restore has left: name another directory, or empty this one")
+                        "\(directory)/\(name)/\(file) is nothing that a restore has left: name another directory")
                 }
                 files.append("\(directory)/\(name)/\(file)")
             }

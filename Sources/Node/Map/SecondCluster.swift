@@ -1,0 +1,62 @@
+import ClusterFile
+import Foundation
+import Paxos
+import Sharding
+import Storage
+import Transport
+
+/// A node whose cluster file is from before its cluster grew, and whose directory is new or as old, is a cluster of its own. It finds that out
+/// when one of the later nodes dials it (docs/protocol.md, "A second cluster").
+struct SecondCluster {
+    private let configuration: NodeConfiguration
+    private let caller: UnknownCaller
+
+    /// Nil if the caller may be a node that is about to be added, or one that was left behind on purpose. `ledgers` are this node's.
+    init?(shownBy caller: UnknownCaller, _ configuration: NodeConfiguration, ledgers: [LedgerState]) {
+        let wasMember: Bool = ledgers.contains { $0.configurations.contains { $0.configuration.member(caller.node) != nil } }
+        guard !wasMember, !Self.has(caller.node, configuration.rows) else { return nil }
+        let isAlone: Bool = configuration.cluster.nodes.count == 1
+        if caller.cluster != 0, caller.cluster == caller.ownCluster {
+            // Only a single node has to take part in each growth of its cluster. So its directory is an older copy.
+            guard isAlone else { return nil }
+        } else if ledgers.contains(where: { $0.origin != .empty }) {
+            return nil
+        } else if isAlone {
+            guard caller.cluster != 0 || caller.mapEpoch > ClusterMap.firstEpoch else { return nil }
+        } else {
+            guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
+                return nil
+            }
+        }
+        self.configuration = configuration
+        self.caller = caller
+    }
+
+    /// A removed node counts too.
+    static func has(_ node: NodeID, _ rows: ClusterRows) -> Bool {
+        rows.removedNodes[node] != nil || (try? rows.cluster(source: "the map"))?.node(node) != nil
+    }
+
+    var advice: String {
+        let (directory, node): (String, String) = (configuration.directory, configuration.node.name)
+        return """
+            \(directory) holds a second cluster, and does not serve: a node at \(caller.host) counts \(node) as part of a larger cluster than \
+            \(configuration.path) describes. Move \(directory) away, and keep it: it has the writes that it took meanwhile. Then start with \
+            decree serve --join HOST:PORT --node \(node) --data \(directory), or with the cluster's present file, and run \
+            decree replace --endpoint HOST:PORT --node \(node), where HOST:PORT is the client address of another node. If this is the cluster that \
+            you want, stop the other nodes instead, and remove the file \(Self.markPath(directory))
+            """
+    }
+
+    /// Without the mark, each restart would serve again until the next call.
+    func mark() throws(ExitFailure) { try OutputFile.write(advice + "\n", to: Self.markPath(configuration.directory)) }
+
+    static func checkIsUnmarked(_ directory: String) throws(StorageError) {
+        let path: String = markPath(directory)
+        guard FileManager.default.fileExists(atPath: path) else { return }
+        let advice: Substring? = (try? FileText.read(path))?.split(separator: "\n").first
+        throw StorageError(.foreign, advice.map(String.init) ?? "\(path) marks a second cluster: see \"Two clusters\" in docs/running.md")
+    }
+
+    private static func markPath(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/SECOND-CLUSTER" }
+}

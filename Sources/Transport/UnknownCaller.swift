@@ -1,0 +1,13 @@
+package import Paxos
+
+/// A node that takes this one for its peer, and that this node's cluster file does not have. Both files have the same name and shards.
+package struct UnknownCaller: Hashable, Sendable {
+    package let node: NodeID
+    package let host: String
+    /// The identity of the caller's cluster, or 0 if the caller does not know it.
+    package let cluster: UInt64
+    /// The identity of this node's cluster, or 0.
+    package let ownCluster: UInt64
+    /// See `Hello.mapEpoch`.
+    package let mapEpoch: UInt64
+}
