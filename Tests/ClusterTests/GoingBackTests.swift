@@ -226,6 +226,7 @@ extension ClusterTests {
             for node in lost { try cluster.start(node) }
             for node in lost {
                 cluster.expect(cluster.process(node)?.wait(seconds: 30) == .exited(0), "\(node.name) goes on with its former directory")
+                cluster.expect(cluster.logText(of: node).contains("keep \(cluster.data(of: node))"), cluster.lastLines(node))
                 try FileManager.default.moveItem(atPath: cluster.data(of: node), toPath: cluster.data(of: node) + ".lost")
                 try cluster.start(node)
             }
@@ -251,6 +252,7 @@ extension ClusterTests {
             let isNamed = Deadline(30).wait {
                 let run = try? Program.run([DecreeExecutable.path, "status", "--endpoint", "\(lost[0].client)"])
                 return run?.output.contains("dc1 on one side, and dc2 on the other, are two clusters") == true
+                    && run?.output.contains("and keep them") == true
             }
             cluster.expect(isNamed, "decree status does not name the cause")
             let backup = ["backup", "--endpoint", "\(lost[0].client)", "--out", cluster.directory + "/mixed"]
