@@ -1,4 +1,5 @@
 internal import DequeModule
+import Invariants
 internal import Paxos
 import Rows
 import ShardState
@@ -81,6 +82,7 @@ final class ProposalQueue {
 
     /// The last command may go beyond `byteRoom`. The caller has to propose them, and to call `assign`.
     func take(atMost countMax: Int, byteRoom: Int) -> [[UInt8]] {
+        invariant(taken.isEmpty, "the last batch has got its slots")
         var commands: [[UInt8]] = []
         commands.reserveCapacity(min(countMax, queued.count))
         var room = byteRoom
@@ -97,11 +99,13 @@ final class ProposalQueue {
             }
             room -= commands[commands.count - 1].count
         }
+        invariant(byteCount >= 0 && procedureCount >= 0, "each proposal leaves the queue once")
         return commands
     }
 
     /// `entries` begin with the commands that were taken last.
     func assign(_ entries: [SlottedEntry]) {
+        invariant(entries.count >= taken.count, "each command that was taken gets a slot")
         for case (let proposal?, let entry) in zip(taken, entries) { proposed.append((entry.slot, proposal)) }
         taken.removeAll(keepingCapacity: true)
     }

@@ -1,5 +1,6 @@
 import Commands
 internal import DequeModule
+import Invariants
 internal import Paxos
 import ShardState
 
@@ -89,14 +90,15 @@ struct ReadQueue {
         gathered.removeAll(keepingCapacity: true)
     }
 
-    /// Requires that nothing is gathered, since the table answers in order.
     mutating func startAlone(_ query: Query, _ read: Read, _ table: any TablePort, at time: ReadTime) {
+        invariant(gathered.isEmpty, "the table gets reads in the order in which it has to answer them")
         reading.append(read)
         table.read([query], at: time)
     }
 
     /// The read that the table's next outcome belongs to.
     mutating func takeRead() -> Read {
+        invariant(reading.count > gathered.count, "the table answers only reads that it was given")
         let read = reading.removeFirst()
         if case .client(let id) = read.reader { readingIDs.remove(id) }
         return read
@@ -151,6 +153,7 @@ struct ReadQueue {
     // MARK: Confirming the leader
 
     mutating func confirm(_ read: Read, _ outcome: Outcome) {
+        invariant(read.ballot != nil, "a quorum confirms only a leader's reads")
         confirming.append((read, outcome))
         isConfirmationWanted = true
     }

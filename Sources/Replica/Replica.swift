@@ -1,5 +1,6 @@
 import Commands
 import DequeModule
+import Invariants
 internal import Paxos
 import Rows
 import ShardState
@@ -244,7 +245,7 @@ final class Replica {
         case .start(let query, let read): start(query, read)
         case .answer(let reader, let outcome): deliver(outcome, to: reader)
         case .refuse(.client(let id)): onAnswer(.readRefused(id, .notLeader(status.leader?.rawValue)))
-        case .refuse(.local): fatalError("invariant violated: a local read needs no leader")
+        case .refuse(.local): violated("a local read needs no leader")
         }
     }
 

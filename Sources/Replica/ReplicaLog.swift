@@ -1,3 +1,4 @@
+import Invariants
 import Paxos
 
 /// A replica's use of its ledger: group commit, reads for peers that catch up, and compaction.
@@ -60,7 +61,9 @@ final class ReplicaLog {
 
     func completed(_ event: StorageEvent) {
         switch event {
-        case .ledgerCommitted: isCommitting = false
+        case .ledgerCommitted:
+            invariant(isCommitting, "each receipt belongs to the one commit in flight")
+            isCommitting = false
         case .ledgerEntries(let read, let rows):
             catchUpCost.read(rows.entries)
             localReads.removeValue(forKey: read.token)?(rows.entries)
@@ -77,6 +80,7 @@ final class ReplicaLog {
         // A follower that waits for a snapshot has acknowledged nothing to a new leader.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
         let upTo = compaction.upTo(durable: slot, chosen: group.chosenUpTo, needed: needed, hasRoom: hasRoom)
+        invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
         compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
         ledger.compact(upTo: compactedUpTo, durableUpTo: slot)
     }

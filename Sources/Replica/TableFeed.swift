@@ -1,3 +1,4 @@
+import Invariants
 package import Paxos
 
 /// Chosen entries on their way to a follower's table. The table takes many at a time, since each call wakes its thread.
@@ -13,6 +14,7 @@ package struct TableFeed {
     package init(handedUpTo: Slot = .none) { self.handedUpTo = handedUpTo }
 
     package mutating func add(_ more: [SlottedEntry], at now: Instant) {
+        invariant(more.first.map { $0.slot > entries.last?.slot ?? handedUpTo } ?? true, "a table gets each slot once, and in order")
         if entries.isEmpty { since = now }
         entries += more
     }

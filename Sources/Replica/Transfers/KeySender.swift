@@ -1,5 +1,6 @@
 package import Commands
 internal import DequeModule
+import Invariants
 package import Paxos
 package import Rows
 package import ShardState
@@ -332,6 +333,7 @@ package final class KeySender {
     }
 
     private func handOver() {
+        invariant(scannedUpTo == nil && unread.isEmpty && outbox.isEmpty, "every key has been copied once before the hand-over")
         if !throttle.isDraining { releaseWrites() }
         write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLongCommands() }
@@ -357,6 +359,7 @@ package final class KeySender {
 
     /// Keys that have expired during the hand-over are gone for the receiver's first command.
     private func open() {
+        invariant(isHandedOver && outbox.isEmpty, "the receiver opens only after the hand-over, and with all rows that were read")
         let command = TransferCommand.open(attempt: attempt, time: max(time, access.time()), slotsBefore: slotsUsed)
         writeToReceiver(command) { [self] _ in removeRows(after: 0) }
     }

@@ -1,4 +1,5 @@
 import Commands
+import Invariants
 import Paxos
 import Replica
 import Rows
@@ -30,6 +31,7 @@ final class Attempt {
     private let coordinator: Coordinator
     /// The shards that may have its locks, and have promised nothing.
     private var locked: [String] = []
+    private var hasPrepared: Bool = false
 
     init(_ coordinator: Coordinator) { (self.coordinator, id, layout) = (coordinator, coordinator.nextID(), coordinator.layout()) }
 
@@ -40,6 +42,7 @@ final class Attempt {
     /// Waits for each shard's locks in the order of the names, so that no two transactions wait for each other.
     func lock(_ locks: [String: Footprint], for time: TimeSpan, completion: @escaping (Setback?) -> Void) {
         guard let shard = locks.keys.min(), let footprint = locks[shard] else { return completion(nil) }
+        invariant(!hasPrepared && locked.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
         locked.append(shard)
         links.write(.lock(id, footprint, milliseconds: UInt32(clamping: Int64(time.milliseconds))), to: shard) { [self] reply in
             guard reply == .outcome(.done) else { return completion(setback(reply.ofLoggedRead)) }
@@ -47,8 +50,10 @@ final class Attempt {
         }
     }
 
-    /// For an attempt that has sent no prepare.
-    func release() { abort(in: exchange(&locked, with: [])) }
+    func release() {
+        invariant(!hasPrepared, "after a prepare only the votes decide")
+        abort(in: exchange(&locked, with: []))
+    }
 
     private func abort(in shards: [String]) { for shard in shards { links.write(.abort(id), to: shard) { _ in } } }
 
@@ -62,6 +67,8 @@ final class Attempt {
     func commit(
         _ parts: [String: Part], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void, failed: @escaping (Setback) -> Void
     ) {
+        invariant(!hasPrepared, "an identity is prepared once")
+        hasPrepared = true
         let participants: [String] = parts.keys.sorted()
         let waiting: String? = mayWait && locked.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
         abort(in: locked.filter { parts[$0] == nil })
@@ -101,6 +108,7 @@ final class Attempt {
         _ parts: [String: Part], _ slots: [PreparedSlot], _ known: [String: [Outcome]], committed: @escaping ([String: [Outcome]]) -> Void,
         failed: @escaping (Setback) -> Void
     ) {
+        invariant(slots.map(\.shard) == parts.keys.sorted(), "a commit has the vote of every participant")
         var (outcomes, isLost): ([String: [Outcome]], Bool) = (known, false)
         coordinator.decisions.commit(id, slots, keys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all }) {
             shard, reply in

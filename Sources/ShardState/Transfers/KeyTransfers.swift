@@ -1,4 +1,5 @@
 import Commands
+import Invariants
 import Rows
 
 /// All transfers of a shard's keys. They are replicated state beside its rows.
@@ -31,7 +32,13 @@ package struct KeyTransfers: Hashable, Sendable {
 
     package internal(set) subscript(link: KeyTransfer.Link) -> KeyTransfer? {
         get { all.first { $0.link == link } }
-        set { self = KeyTransfers(all.filter { $0.link != link } + (newValue.map { [$0] } ?? [])) }
+        set {
+            if let old = self[link], old.stage >= .handedOver {
+                invariant(newValue?.stage ?? .calledOff >= .handedOver, "a hand-over that has ended is never taken back")
+                invariant(!old.hasLeft || newValue?.keys == old.keys, "no key comes back to a shard that it has left")
+            }
+            self = KeyTransfers(all.filter { $0.link != link } + (newValue.map { [$0] } ?? []))
+        }
     }
 
     package func serves(_ key: [UInt8]) -> Bool { servesAll || hasReceived(key) && !all.contains { $0.hasLeft && $0.keys.contains(key) } }

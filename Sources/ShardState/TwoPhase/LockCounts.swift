@@ -1,3 +1,4 @@
+import Invariants
 import Rows
 
 /// The locks of a shard's transactions, so that a command's check costs as much as its own keys, however many transactions are open.
@@ -12,21 +13,24 @@ struct LockCounts: Sendable {
 
     mutating func add(_ footprint: Footprint, of id: TransactionID) {
         guard footprint != Footprint() else { return }
+        invariant(footprints[id] == nil, "a transaction has one set of locks")
         footprints[id] = footprint
         if !footprint.namesAllKeys { wide.insert(id) }
         count(footprint, by: 1)
     }
 
-    mutating func remove(_ footprint: Footprint, of id: TransactionID) {
-        guard footprints.removeValue(forKey: id) != nil else { return }
+    mutating func remove(of id: TransactionID) {
+        guard let footprint = footprints.removeValue(forKey: id) else { return }
         wide.remove(id)
         count(footprint, by: -1)
+        invariant(!isEmpty || readers.isEmpty && writers.isEmpty && wide.isEmpty, "no lock outlives its transaction")
     }
 
     private mutating func count(_ footprint: Footprint, by change: Int) {
         func count(_ keys: Set<Key>, in counts: inout [Key: Int]) {
             for key in keys {
                 let count: Int = (counts[key] ?? 0) + change
+                invariant(count >= 0, "a lock is released once")
                 counts[key] = count == 0 ? nil : count
             }
         }

@@ -1,4 +1,5 @@
 import Commands
+import Invariants
 import Rows
 
 /// Carries out one `TwoPhaseCommand` in a shard (docs/protocol.md, "Transactions across shards").
@@ -52,8 +53,9 @@ struct Participant {
         guard let id = step.id, id.number > parts.floor else { return .outdated(floor: parts.floor) }
         if let part = parts[id], part.open.state != .locked { return .prepared(slot: part.open.slot, outcomes: nil) }
         guard serves(interpreter) else { return .refused(.failed(.keysElsewhere)) }
+        invariant(!footprint.writes.contains(where: parts.locks.use), "a transaction writes no key that another one has locked")
         if case .prepare(let request) = step { return try prepare(request, footprint, in: &parts, interpreter, rows) }
-        guard case .lock(_, _, let milliseconds) = step else { preconditionFailure("only locks and prepares wait") }
+        guard case .lock(_, _, let milliseconds) = step else { violated("only locks and prepares wait") }
         parts[id] = TransactionPart(open: OpenTransaction(id: id, state: .locked, slot: slot, locks: footprint, milliseconds: milliseconds))
         return .locked
     }

@@ -1,4 +1,5 @@
 import Commands
+import Invariants
 import Rows
 
 /// A shard's parts of transactions across shards, and their locks. They are replicated state beside its rows.
@@ -29,7 +30,7 @@ package struct TransactionParts: Sendable {
 
     package init(_ parts: [TransactionPart] = [], floor: UInt64 = 0) {
         self.floor = floor
-        for part in parts { self[part.open.id] = part }
+        for part in parts where byID[part.open.id] == nil { self[part.open.id] = part }
         touched = []
     }
 
@@ -40,7 +41,11 @@ package struct TransactionParts: Sendable {
         get { byID[id] }
         set {
             guard newValue != nil || byID[id] != nil else { return }
-            if let old = byID[id] { locks.remove(old.open.locks, of: id) }
+            if let old = byID[id]?.open, let new = newValue?.open, old.state != .locked {
+                invariant(new.state.rawValue >= old.state.rawValue && new.slot == old.slot, "a part never takes its vote back")
+                invariant(new.state == .committed || new.locks == old.locks, "a prepared part keeps its locks until the decision")
+            }
+            locks.remove(of: id)
             if let newValue { locks.add(newValue.open.locks, of: id) }
             if newValue?.open.state == .stalled { stalled.insert(id) } else { stalled.remove(id) }
             byID[id] = newValue
