@@ -21,6 +21,10 @@ SOCKETS = 'TransportTests|GatewayTests|HTTPTests|DecreeTests|LineOutputTests'
 FAILURES_LAST = --xunit-output .build/results.xml || { grep -hs -B1 '<failure' .build/results*.xml | cut -c1-800; exit 1; }
 # The commit of the last release: docs/upgrading.md.
 RELEASED ?= b5edd57
+# For `make second-opinion`, `make test-damage`, `make test-past` and `make soak`. It is fresh, unless DECREE_SEED names one.
+SEED := $(or $(DECREE_SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' '))
+# For `make test-past`.
+HISTORIES ?= 30
 # For `make second-opinion`, `make simulate` and `make fuzz`.
 MINUTES ?= 10
 # For `make test-damage`: the number of random ones.
@@ -37,7 +41,7 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Counts
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test released test-upgrade test-damage second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test released test-upgrade test-past test-damage soak second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -83,12 +87,20 @@ test-upgrade: dependencies ## upgrade a real cluster from the last release, node
 	if [ -z "$$program" ]; then echo "skipped: no released program to upgrade from"; exit 0; fi; \
 	DECREE_RELEASED=$$program $(SWIFT) test $(LAYERS) --filter ClusterTests.upgrade
 
+test-past: dependencies ## give real clusters a random history, rescue their data, and compare (options: HISTORIES=100)
+	@program=$$(scripts/released-program $(RELEASED)) || [ $$? -eq 3 ] || exit 1; \
+	env $${program:+DECREE_RELEASED=$$program} DECREE_SEED=$(SEED) DECREE_SEEDS=$(HISTORIES) \
+	$(SWIFT) test $(LAYERS) --filter ClusterTests.aRescueAfterAnyHistory
+
+soak: dependencies ## run all random checks on fresh seeds (options: MINUTES=60 for each timed one, HISTORIES, DAMAGES)
+	DECREE_SEED=$(SEED) $(MAKE) -j1 --keep-going test test-upgrade test-past test-damage second-opinion fuzz simulate
+
 test-damage: dependencies ## damage a running node's files in every listed way, and at random (options: DAMAGES=100)
-	DECREE_DAMAGES=$(DAMAGES) $(SWIFT) test $(LAYERS) --filter ClusterTests/Damaged
+	DECREE_SEED=$(SEED) DECREE_DAMAGES=$(DAMAGES) $(SWIFT) test $(LAYERS) --filter ClusterTests/Damaged
 
 second-opinion: dependencies ## send random commands to real nodes and to Redis, and compare (options: MINUTES=60)
 	@command -v redis-server >/dev/null || command -v redis-check-rdb >/dev/null || { echo "error: install Redis 7.0" >&2; exit 1; }
-	DECREE_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --filter ClusterTests.secondOpinion
+	DECREE_SEED=$(SEED) DECREE_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --filter ClusterTests.secondOpinion
 
 simulate: dependencies ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
 	$(BUILD) $(RELEASE) --product decree-simulate

@@ -148,14 +148,17 @@ let package = Package(
 
         tests("Measurements", ["Measurements"]),
         tests("HTTP", ["HTTP", "Sharding", nioCore, nioPosix]),
-        tests("Paxos", ["Randomness", "Hashing", "Paxos"]),
+        tests("Paxos", ["Fuzzing", "Randomness", "Hashing", "Paxos"]),
         tests(
             "ShardState", ["Randomness", "Hashing", "RESP", "Rows", "Commands", "ShardState", nioCore], exclude: ["released-entries.txt"]),
         tests("Sharding", ["Sharding", "Paxos"]),
         tests("Wire", ["Randomness", "Fuzzing", "Wire", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
         tests(
             "Replica",
-            ["Replica", "Routing", "Paxos", "RESP", "Rows", "Commands", "ShardState", "Sharding", "Linearizability", "Simulator"]),
+            [
+                "Fuzzing", "Replica", "Routing", "Paxos", "RESP", "Rows", "Commands", "ShardState", "Sharding", "Linearizability",
+                "Simulator",
+            ]),
         tests(
             "Storage",
             [
@@ -184,8 +187,8 @@ let package = Package(
         tests("Decree", ["Decree", logging, lifecycle, signals]),
         tests("Bench", ["Randomness", "RESP", "Bench", arguments]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
-        tests("Cluster", ["Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments]),
-        tests("Simulator", ["Simulator"]),
+        tests("Cluster", ["Fuzzing", "Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments]),
+        tests("Simulator", ["Fuzzing", "Simulator"]),
         tests("Explorer", ["Explorer"]),
         tests(
             "FaultVFS", ["Randomness", "FaultVFS", "SQLite", "Storage", "Simulator", "Replica", "Paxos", "Rows", "Commands", "ShardState"]),

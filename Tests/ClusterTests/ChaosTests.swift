@@ -1,3 +1,4 @@
+import Fuzzing
 import Processes
 import Foundation
 import Randomness
@@ -7,7 +8,7 @@ extension ClusterTests {
     /// Decree's central promise: any process may be killed at any moment and started again.
     @Test("keeps every write that it acknowledged, whatever is killed or paused", .tags(.long), .timeLimit(.minutes(10)))
     func chaos() async throws {
-        let seed = ProcessInfo.processInfo.environment["DECREE_SEED"].flatMap(UInt64.init) ?? UInt64.random(in: 1...999_999)
+        let seed = TestSeeds.first
         print("chaos: DECREE_SEED=\(seed)")
         try await withCluster { try Self.runChaos($0, seed: seed) }
     }

@@ -1,5 +1,6 @@
 import Bench
 import Foundation
+import Fuzzing
 import Processes
 import Randomness
 import RESP
@@ -38,7 +39,7 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(5))) func aReplacementSurvivesKillsOfEitherEnd() async throws {
-            let seed = ProcessInfo.processInfo.environment["DECREE_SEED"].flatMap { UInt64($0) } ?? UInt64.random(in: 1...999_999)
+            let seed = TestSeeds.first
             print("replacement: DECREE_SEED=\(seed)")
             try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: Self.shortLog)) { cluster in
                 let checked = try CheckedCluster(starting: cluster)

@@ -1,3 +1,4 @@
+import Fuzzing
 import Processes
 import Foundation
 import RESP
@@ -8,7 +9,7 @@ extension ClusterTests {
     @Test("answers as Redis does", .tags(.long), .enabled(if: RedisServer.program != nil, "no Redis is installed"))
     func secondOpinion() async throws {
         let environment = ProcessInfo.processInfo.environment
-        let first = environment["DECREE_SEED"].flatMap { UInt64($0) } ?? UInt64.random(in: 1...999_999)
+        let first = TestSeeds.first
         let deadline = Deadline(60 * (environment["DECREE_MINUTES"].flatMap { Double($0) } ?? 0))
         for seed in first... {
             let cluster = try Cluster(shards: SecondOpinionRun.layouts[0])

@@ -1,3 +1,4 @@
+import Fuzzing
 import Processes
 import Foundation
 import RESP
@@ -12,7 +13,7 @@ extension ClusterTests {
         .enabled(if: releasedProgram != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
     func upgrade() async throws {
         let old = try #require(Self.releasedProgram)
-        let seed = ProcessInfo.processInfo.environment["DECREE_SEED"].flatMap(UInt64.init) ?? UInt64.random(in: 1...999_999)
+        let seed = TestSeeds.first
         print("upgrade: DECREE_SEED=\(seed)")
         try await withCluster(try Cluster(nodeCount: 5, shards: RollingUpgrade.shards)) { cluster in
             for node in cluster.nodes { cluster.use(old, for: node) }

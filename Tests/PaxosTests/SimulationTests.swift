@@ -1,4 +1,5 @@
 import Foundation
+import Fuzzing
 import Paxos
 import Testing
 
@@ -31,15 +32,8 @@ import Testing
             losses: cluster.lossCount, snapshots: cluster.snapshotCount)
     }
 
-    static var freshSeeds: [UInt64] {
-        let environment = ProcessInfo.processInfo.environment
-        let first = environment["DECREE_SEED"].flatMap(UInt64.init) ?? UInt64.random(in: 1...(1 << 40))
-        let count = environment["DECREE_SEEDS"].flatMap(UInt64.init) ?? 20
-        return (0..<count).map { first + $0 }
-    }
-
-    @Test(arguments: [false, true]) func freshSeedsKeepEveryPromise(hasLosses: Bool) throws {
-        let seeds = Self.freshSeeds
+    @Test(arguments: [false, true]) func furtherSeedsKeepEveryPromise(hasLosses: Bool) throws {
+        let seeds = TestSeeds.some(20)
         print("core simulation\(hasLosses ? " with losses" : ""): seeds \(seeds[0]) to \(seeds[seeds.count - 1])")
         let isVerbose = ProcessInfo.processInfo.environment["DECREE_TRACE"] != nil
         var failures = 0

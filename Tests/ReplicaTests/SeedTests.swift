@@ -1,4 +1,4 @@
-import Foundation
+import Fuzzing
 import Testing
 
 @Suite("Whole shards from one seed")
@@ -9,12 +9,8 @@ struct SeedTests {
         #expect(world.failures.isEmpty, "\(world.report)")
     }
 
-    @Test func seedsNeverTriedBeforeKeepTheirPromises() {
-        let environment = ProcessInfo.processInfo.environment
-        let count = environment["DECREE_SEEDS"].flatMap(UInt64.init) ?? 10
-        let first = environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? UInt64.random(in: 1 << 20...1 << 40)
-        print("fresh seeds from \(first)")
-        for seed in first..<first + count {
+    @Test func furtherSeedsKeepEveryPromise() {
+        for seed in TestSeeds.some(10) {
             let world = RandomRun(seed: seed).run()
             #expect(world.failures.isEmpty, "\(world.report)")
         }

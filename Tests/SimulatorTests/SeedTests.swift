@@ -1,4 +1,5 @@
 import Foundation
+import Fuzzing
 import Simulator
 import Testing
 
@@ -65,10 +66,8 @@ struct SeedTests {
     /// In this run the leader's time is corrected backwards between a search for expired keys and their removal.
     @Test func anExpiredKeyGoesAfterACorrection() { expectKept(SimulationOptions(seed: 997_801_708_888, profile: .chaos)) }
 
-    @Test func seedsNeverTriedBeforeKeepTheirPromises() {
-        let first = ProcessInfo.processInfo.environment["DECREE_FIRST_SEED"].flatMap(UInt64.init) ?? .random(in: 1 << 20...1 << 40)
-        print("fresh seeds from \(first)")
-        for (seed, profile) in zip(first..., Profile.allCases) { expectKept(SimulationOptions(seed: seed, profile: profile)) }
+    @Test func furtherSeedsKeepEveryPromise() {
+        for (seed, profile) in zip(TestSeeds.first..., Profile.allCases) { expectKept(SimulationOptions(seed: seed, profile: profile)) }
     }
 
     /// Keeping a transcript must not change the run. Otherwise a failure would print another run than the one that failed.

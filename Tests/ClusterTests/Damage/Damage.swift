@@ -1,4 +1,5 @@
 import Foundation
+import Fuzzing
 import Processes
 import Randomness
 import Testing
@@ -25,7 +26,7 @@ struct Damage: Sendable, CustomTestStringConvertible {
             let names = ["ledger: cut to half", "ledger: an older copy", "table: a bit of a row", "table WAL: deleted while in use"]
             return all.filter { names.contains($0.testDescription) }
         }
-        let first = environment["DECREE_SEED"].flatMap { UInt64($0) } ?? UInt64.random(in: 1...999_999)
+        let first = TestSeeds.first
         return all + (0..<count).map { random(seed: first &+ $0) }
     }
 

@@ -1,4 +1,6 @@
+import Fuzzing
 import RESP
+import Randomness
 import Synchronization
 
 /// Clients move amounts between accounts of three shards. Each also counts its transfers in two shards.
@@ -15,8 +17,9 @@ final class Bank: Sendable {
     let isOver = Atomic(false)
 
     func transfer(as number: Int, at address: SocketAddress) {
+        var random = SplitMix64(seed: TestSeeds.first &+ UInt64(number))
         while !isOver.load(ordering: .relaxed) {
-            let (pair, amount) = (Self.accounts.shuffled(), "\(Int.random(in: 1...99))")
+            let (pair, amount) = (Self.accounts.shuffled(using: &random), "\(Int.random(in: 1...99, using: &random))")
             let counts = [["INCR", "a:count:\(number)"], ["INCR", "c:count:\(number)"]]
             let lines = [["MULTI"], ["DECRBY", pair[0], amount], ["INCRBY", pair[1], amount]] + counts + [["EXEC"]]
             do {
