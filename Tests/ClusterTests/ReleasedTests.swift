@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     /// Everything that worked with an earlier release still works, and all data that it stored is there.
-    @Suite("takes over from earlier releases", .serialized, .enabled(if: !ReleasedFiles.all.isEmpty, "there are none of their files"))
+    @Suite("takes over from earlier releases", .serialized)
     struct ReleasedTests {
         @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all, ["stopped", "killed"])
         func theirDirectoriesOpenWhole(released: ReleasedFiles, archive: String) async throws {
@@ -22,14 +22,14 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all)
-        func theirBackupsAreRestored(released: ReleasedFiles) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all.map { ($0, "backup") } + [(ReleasedFiles.third, "followed")])
+        func theirBackupsAreRestored(released: ReleasedFiles, backup: String) async throws {
             try await withCluster { cluster in
-                try released.unpack("backup", for: cluster)
+                try released.unpack(backup, for: cluster)
                 for node in cluster.nodes {
                     let options = ["--config", cluster.configuration, "--node", node.name, "--data", cluster.data(of: node)]
                     let (ending, output) = try Program.run(
-                        [DecreeExecutable.path, "restore", "--from", cluster.directory + "/backup"] + options)
+                        [DecreeExecutable.path, "restore", "--from", "\(cluster.directory)/\(backup)"] + options)
                     cluster.expect(ending == .exited(0), "restore for \(node.name): \(ending) \(output)")
                 }
                 try cluster.startAll()
@@ -38,10 +38,10 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3)), .enabled(if: ReleasedFiles.first != nil))
+        @Test(.timeLimit(.minutes(3)))
         func everythingThatTheFirstOfferedIsStillThere() async throws {
-            let released = try #require(ReleasedFiles.first)
-            for name in try FileManager.default.contentsOfDirectory(atPath: released.directory + "/help").sorted() {
+            let released = ReleasedFiles.first
+            for name in try released.files(in: "help") {
                 let command = name.dropLast(4).split(separator: "-").map(String.init).filter { $0 != "decree" }
                 let help = try Program.run([DecreeExecutable.path] + command + ["--help"]).output
                 for word in Self.offers(try released.text("help/\(name)")) {
@@ -77,9 +77,8 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3)), .enabled(if: ReleasedFiles.second != nil))
-        func everythingThatTheSecondOfferedIsStillThere() async throws {
-            let released = try #require(ReleasedFiles.second)
+        @Test(.timeLimit(.minutes(3)), arguments: ReleasedFiles.all.dropFirst())
+        func everythingThatTheLaterOnesOfferedIsStillThere(released: ReleasedFiles) async throws {
             try await withCluster { cluster in
                 // Some names are those of its shards, or appear only after a split.
                 try released.unpack("stopped", for: cluster)
@@ -130,7 +129,7 @@ extension ClusterTests {
         }
 
         private static func expectContents(of released: ReleasedFiles, _ cluster: Cluster) throws {
-            guard released.has("answers.json") else { return try expectKeys(try released.expected(), cluster) }
+            guard released != .first else { return try expectKeys(try released.expected(), cluster) }
             let answers = try released.answers()
             for node in cluster.nodes {
                 var client = try RESPClient(node.client, seconds: 20)

@@ -3,9 +3,9 @@ import Foundation
 import RESP
 import Testing
 
-/// Files of a released version, kept beside this repository: directories of stopped and of killed nodes, a backup, what they hold, and what
+/// Files of a released version, in one archive of `Tests/Released`: directories of stopped and of killed nodes, backups, what they hold, and what
 /// the program offered.
-struct ReleasedFiles: Sendable, CustomTestStringConvertible {
+struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
     /// A command, and the reply that the release gave to it.
     struct Answer {
         let database: Int
@@ -13,28 +13,27 @@ struct ReleasedFiles: Sendable, CustomTestStringConvertible {
         let reply: Reply
     }
 
-    let directory: String
+    let commit: String
 
-    static let first: ReleasedFiles? = ReleasedFiles(commit: "18473a9")
-    static let second: ReleasedFiles? = ReleasedFiles(commit: "ef82275")
-    static let all: [ReleasedFiles] = [first, second].compactMap { $0 }
+    static let first = ReleasedFiles(commit: "18473a9")
+    static let second = ReleasedFiles(commit: "ef82275")
+    static let third = ReleasedFiles(commit: "b5edd57")
+    static let all = [first, second, third]
 
-    /// Nil if there are no such files. `DECREE_RELEASED_FILES` can name another folder with a directory for each release.
-    private init?(commit: String) {
-        let root = URL(fileURLWithPath: #filePath).pathComponents.dropLast(5)
-        let beside = NSString.path(withComponents: root + ["shared", "released"])
-        directory = (ProcessInfo.processInfo.environment["DECREE_RELEASED_FILES"] ?? beside) + "/" + commit
-        guard FileManager.default.fileExists(atPath: directory + "/cluster.yaml") else {
-            print("no files of a released version in \(directory): they are not opened")
-            return nil
-        }
+    var testDescription: String { commit }
+
+    private func tar(_ words: String...) throws -> String {
+        let archive = NSString.path(withComponents: URL(fileURLWithPath: #filePath).pathComponents.dropLast(3) + ["Released", commit])
+        let (ending, output) = try Program.run(["tar", "-Jf", archive + ".tar.xz"] + words, seconds: 60)
+        guard ending == .exited(0) else { throw HarnessFailure(description: "tar: \(ending) \(output)") }
+        return output
     }
 
-    var testDescription: String { URL(fileURLWithPath: directory).lastPathComponent }
+    func files(in folder: String) throws -> [String] {
+        try tar("-t", "./" + folder).split(separator: "\n").map { URL(fileURLWithPath: String($0)).lastPathComponent }.sorted()
+    }
 
-    func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: "\(directory)/\(name)") }
-
-    func text(_ name: String) throws -> String { try String(contentsOfFile: "\(directory)/\(name)", encoding: .utf8) }
+    func text(_ name: String) throws -> String { try tar("-xO", "./" + name) }
 
     /// The expected value of each key.
     func expected() throws -> [String: String] {
@@ -58,14 +57,13 @@ struct ReleasedFiles: Sendable, CustomTestStringConvertible {
         try JSONDecoder().decode([String: [String]].self, from: Data(try text("offers.json").utf8))
     }
 
-    /// Gives the cluster the release's cluster file, with the cluster's own addresses, and unpacks `killed`, `stopped` or `backup`.
-    func unpack(_ archive: String, for cluster: Cluster) throws {
+    /// Gives the cluster the release's cluster file, with the cluster's own addresses, and unpacks `killed`, `stopped`, `backup` or `followed`.
+    func unpack(_ folder: String, for cluster: Cluster) throws {
         let lines = try text("cluster.yaml").split(separator: "\n").map { line in
             cluster.nodes.first { line.hasPrefix("  \($0.name):") }.map(cluster.line) ?? String(line)
         }
         try lines.joined(separator: "\n").write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
-        let (ending, output) = try Program.run(["tar", "-xJf", "\(directory)/\(archive).tar.xz", "-C", cluster.directory], seconds: 60)
-        guard ending == .exited(0) else { throw HarnessFailure(description: "tar: \(ending) \(output)") }
+        _ = try tar("-x", "--strip-components=2", "-C", cluster.directory, "./" + folder)
     }
 }
 
