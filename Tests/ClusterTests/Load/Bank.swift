@@ -12,6 +12,7 @@ final class Bank: Sendable {
         """
     static let accounts = ["a", "b", "c"].flatMap { shard in (0..<8).map { "\(shard):account:\($0)" } }
     static let clientCount = 6
+    static let keys = accounts + ["a", "c"].flatMap { shard in (0..<clientCount).map { "\(shard):count:\($0)" } }
 
     let acknowledged = Mutex([Int](repeating: 0, count: clientCount))
     let isOver = Atomic(false)
@@ -26,7 +27,7 @@ final class Bank: Sendable {
                 var client = try RESPClient(address, seconds: 20)
                 try client.send(lines)
                 if try lines.map({ _ in try client.reply() }).last?.items.count == 4 { acknowledged.withLock { $0[number] += 1 } }
-            } catch { continue }
+            } catch { pause(milliseconds: 10) }
         }
     }
 

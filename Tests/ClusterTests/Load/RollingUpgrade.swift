@@ -1,5 +1,6 @@
 import Processes
 import RESP
+import Synchronization
 import Testing
 
 /// Upgrades five nodes of the last release one after the other, under load and while shards are split.
@@ -11,18 +12,22 @@ struct RollingUpgrade {
     private let seed: UInt64
     private let load: Load
     private let collections: CollectionLoad
+    private let bank = Bank()
 
-    /// `mixed` has a new leader, and gets its keys from an old one. `late` gets them as soon as the level has risen.
+    /// `mixed` has a new leader, and gets its keys from an old one. For `late` it is the other way round.
     static let shards = """
           shard1: { keys: "a..a:s", leader: dc1, nodes: [dc1, dc2, dc3] }
           held: { keys: "a:s..b", from: shard1, nodes: [dc4] }
           shard2: { keys: "b..b:p", leader: dc2, nodes: [dc1, dc2, dc3] }
           mixed: { keys: "b:s..c", from: shard2, leader: dc1, nodes: [dc1, dc2, dc3] }
           late: { keys: "b:p..b:s", from: shard2, leader: dc3, nodes: [dc1, dc2, dc3] }
+          shard3: { keys: "c*", leader: dc3, nodes: [dc1, dc2, dc3] }
         """
     /// One key of each shard that has three replicas.
-    private static let fillers = ["shard1": "a:filler", "shard2": "b:filler", "mixed": "b:u", "late": "b:q"]
-    private static let (oldLevel, newLevel) = (2, 3)
+    private static let fillers = ["shard1": "a:filler", "shard2": "b:filler", "mixed": "b:u", "late": "b:q", "shard3": "c:filler"]
+    private static let (oldLevel, newLevel) = (3, 4)
+    /// The nodes that get transfers: the first to be upgraded, the last one with replicas, and one without any.
+    private static let coordinators = [0, 2, 4]
     /// So many values keep the split of `held` busy until its node is killed.
     private static let ballastCount = 400
     private static let ballast = String(repeating: "v", count: 50_000)
@@ -37,7 +42,6 @@ struct RollingUpgrade {
             let reply = try connection.ask(["SET", "a:v:\(number)", Self.ballast])
             cluster.expect(reply == .ok, "a value is refused: \(reply.shown)")
         }
-        // Release 0.2.0 loses keys if a script fails on keys that have yet to move, so random commands go to others.
         collections = try CollectionLoad(
             cluster, prefixes: ["a:jobs:", "a:work:", "b:queue:", "b:work:"], randomPrefixes: ["a:any:", "b:any:"],
             shortLivedPrefix: "b:brief:", seed: seed)
@@ -46,7 +50,12 @@ struct RollingUpgrade {
 
     func run() throws {
         do {
+            let clients = Self.coordinators.map { [bank, cluster] number in
+                Worker("transfers") { bank.transfer(as: number, at: cluster.nodes[number].client) }
+            }
             defer {
+                bank.isOver.store(true, ordering: .relaxed)
+                for client in clients { client.join() }
                 load.stop()
                 collections.stop()
             }
@@ -72,11 +81,10 @@ struct RollingUpgrade {
         try expectProgress("after the split between the releases")
         try expectOldLevelAndEqualTables()
         try upgrade(nodes[1])
-        try wait("a new leader does not put a split off") { split("late", from: "shard2")?.errorCode == "BUSY" }
+        try wait("the new leader does not split its shard") { split("late", from: "shard2") == .ok }
         try expectOldLevelAndEqualTables()
         try upgrade(nodes[2])
         try wait("the level does not rise") { levels(at: replicated) == [Self.newLevel] }
-        try wait("the split that was put off does not end") { split("late", from: "shard2") == .ok }
         try expectProgress("at the new level")
 
         try upgrade(nodes[3])
@@ -103,7 +111,7 @@ struct RollingUpgrade {
     }
 
     private func expectOldLevelAndEqualTables() throws {
-        try expectEqualTables(of: ["shard1", "shard2", "mixed"])
+        try expectEqualTables(of: ["shard1", "shard2", "shard3", "mixed"])
         let found = levels(at: replicated)
         cluster.expect(found == [Self.oldLevel], "with dc3 of the old release the levels are \(found)")
     }
@@ -163,6 +171,22 @@ struct RollingUpgrade {
     private func expectProgress(_ when: String) throws {
         guard load.waitForProgress(100, seconds: 60), collections.waitForProgress(20, seconds: 60) else {
             throw HarnessFailure(description: "no progress \(when)")
+        }
+        try expectWholeTransfers(when)
+    }
+
+    private func expectWholeTransfers(_ when: String) throws {
+        let before = bank.acknowledged.withLock { $0 }
+        try wait("a node coordinates no transfer \(when)") { bank.acknowledged.withLock { now in Self.coordinators.allSatisfy { now[$0] > before[$0] } } }
+        for node in cluster.nodes where cluster.process(node)?.poll() == nil {
+            let least = bank.acknowledged.withLock { $0 }
+            var values: [Reply] = []
+            try wait("\(node.name) reads no accounts \(when)") {
+                values = (try? RESPClient.ask(node.client, ["MGET"] + Bank.keys, seconds: 20))?.items ?? []
+                return values.count == Bank.keys.count
+            }
+            let numbers = Dictionary(uniqueKeysWithValues: zip(Bank.keys, values.map { Int($0.text ?? "") ?? 0 }))
+            if let problem = Bank.problem(with: numbers, least: least) { cluster.fail("\(node.name), \(when): \(problem)") }
         }
     }
 
