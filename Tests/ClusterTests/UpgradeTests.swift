@@ -5,14 +5,11 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// The program of the last release. `make test-upgrade` builds it and sets `DECREE_RELEASED` to its path.
-    private static var releasedProgram: String? { ProcessInfo.processInfo.environment["DECREE_RELEASED"] }
-
     @Test(
         "is upgraded node by node while it serves", .tags(.long), .timeLimit(.minutes(15)),
-        .enabled(if: releasedProgram != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
+        .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
     func upgrade() async throws {
-        let old = try #require(Self.releasedProgram)
+        let old = try #require(DecreeExecutable.released)
         let seed = TestSeeds.first
         print("upgrade: DECREE_SEED=\(seed)")
         try await withCluster(try Cluster(nodeCount: 5, shards: RollingUpgrade.shards)) { cluster in
@@ -24,10 +21,12 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3)), .enabled(if: releasedProgram != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
+    @Test(
+        .timeLimit(.minutes(3)),
+        .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
     func upgradeOfTheLastNodeComesBeforeItsRecovery() async throws {
         try await withCluster { cluster in
-            for node in cluster.nodes { cluster.use(Self.releasedProgram, for: node) }
+            for node in cluster.nodes { cluster.use(DecreeExecutable.released, for: node) }
             try cluster.startAll()
             guard cluster.waitUntilServing(seconds: 60) else { return }
             let (last, endpoint) = (cluster.nodes[2], ["--endpoint", "\(cluster.nodes[2].client)"])

@@ -107,8 +107,8 @@ final class Cluster: Sendable {
         if !condition { fail(text(), location) }
     }
 
-    func command(_ node: Node, data: String? = nil) -> [String] {
-        let options = ["--config", configuration, "--node", node.name, "--data", data ?? self.data(of: node)]
+    func command(_ node: Node, data: String? = nil, configuration: String? = nil) -> [String] {
+        let options = ["--config", configuration ?? self.configuration, "--node", node.name, "--data", data ?? self.data(of: node)]
         if let released = programs.withLock({ $0[node.name] }) { return node.prefix + [released, "serve"] + options }
         // Every test runs nodes with two, three and one event loop, whatever the machine.
         let loopCount = ((nodes.firstIndex(of: node) ?? 0) + 1) % 3 + 1
@@ -118,8 +118,8 @@ final class Cluster: Sendable {
     /// Selects the program for the node's next starts. Nil selects the one that was built together with these tests.
     func use(_ program: String?, for node: Node) { programs.withLock { $0[node.name] = program } }
 
-    func start(_ node: Node) throws {
-        let process = try ChildProcess(command(node), standardError: log(of: node))
+    func start(_ node: Node, with words: [String]? = nil) throws {
+        let process = try ChildProcess(words ?? command(node), standardError: log(of: node))
         let earlier = running.withLock { running in
             defer { running[node.name] = process }
             return running[node.name]

@@ -9,4 +9,7 @@ enum DecreeExecutable {
         let package = URL(fileURLWithPath: #filePath).pathComponents.dropLast(4)
         return NSString.path(withComponents: package + [".build", "debug", "decree"])
     }()
+
+    /// The program of the last release. `make test-upgrade` builds it and sets `DECREE_RELEASED` to its path.
+    static let released = ProcessInfo.processInfo.environment["DECREE_RELEASED"]
 }

@@ -177,7 +177,9 @@ struct RollingUpgrade {
 
     private func expectWholeTransfers(_ when: String) throws {
         let before = bank.acknowledged.withLock { $0 }
-        try wait("a node coordinates no transfer \(when)") { bank.acknowledged.withLock { now in Self.coordinators.allSatisfy { now[$0] > before[$0] } } }
+        try wait("a node coordinates no transfer \(when)") {
+            bank.acknowledged.withLock { now in Self.coordinators.allSatisfy { now[$0] > before[$0] } }
+        }
         for node in cluster.nodes where cluster.process(node)?.poll() == nil {
             let least = bank.acknowledged.withLock { $0 }
             var values: [Reply] = []

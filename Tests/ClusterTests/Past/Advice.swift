@@ -1,0 +1,39 @@
+import Foundation
+
+/// An operator who knows only what the program prints. Advice that loses data shows in the next comparison.
+struct Advice {
+    let deployment: Deployment
+
+    /// Brings a node back that has started with an empty directory, and perhaps with an outdated file.
+    func follow(for node: Int) throws {
+        let health = Health(deployment: deployment)
+        try deployment.wait("\(deployment.name(node)) serves an empty cluster of its own") { health.service(of: node) != nil }
+        var status = (succeeds: false, output: "")
+        try deployment.wait("the advice does not bring \(deployment.name(node)) back: \(status.output)") {
+            status = try deployment.attempt(["status", "--check"] + deployment.endpoint(deployment.up[0]))
+            if status.succeeds { return true }
+            if deployment.hasEnded(node) {
+                try startAgain(node, as: deployment.cluster.lastLines(deployment.cluster.nodes[node], 1))
+            } else if let replace = status.output.firstMatch(of: /decree (replace --endpoint \S+ --node \w+)/) {
+                try health.expect(nil, at: [node])
+                _ = try deployment.attempt(replace.1.split(separator: " ").map(String.init))
+            } else if status.output.contains(/[Rr]un decree apply/) {
+                try deployment.apply()
+            }
+            return false
+        }
+        deployment.up = (deployment.up + [node]).sorted()
+    }
+
+    private func startAgain(_ node: Int, as advice: String) throws {
+        deployment.note(advice)
+        guard advice.contains("--join"), deployment.options[node] == nil else {
+            throw HarnessFailure(description: "\(deployment.name(node)) has ended without advice that helps: \(advice)")
+        }
+        if advice.contains(/[Mm]ove .* (away|aside)|(empty|new) directory/) { try deployment.takeDisk(of: node) }
+        deployment.options[node] = ["--join", "\(deployment.cluster.nodes[deployment.up[0]].client)"]
+        try deployment.start(node)
+        // The advice is for one start.
+        deployment.options[node] = nil
+    }
+}

@@ -1,0 +1,44 @@
+import RESP
+
+/// Holds what the nodes say of their health against what clients get.
+struct Health {
+    enum Service { case everyKey, someKeys, noKey }
+
+    let deployment: Deployment
+
+    /// One key for each prefix. They exist from the beginning.
+    static let probes = Layout.prefixes.map { $0 + ":probe" }
+
+    /// Nil if the node takes a probe for absent.
+    func service(of node: Int) -> Service? {
+        let layout = deployment.layout
+        let replies = layout.serving.map { deployment.ask(node, "GET", Self.probes[layout.shards[$0].keys.lowerBound], seconds: 2) }
+        guard !replies.contains(.null) else { return nil }
+        let count = replies.count { $0 != nil && $0?.errorCode == nil }
+        return count == replies.count ? .everyKey : count == 0 ? .noKey : .someKeys
+    }
+
+    /// A node that serves every key is ready, and one that serves none is not. Both take a moment to settle.
+    func expect(_ wanted: Service?, at nodes: [Int]) throws {
+        for node in nodes {
+            var seen = ""
+            try deployment.wait("\(deployment.name(node)) \(seen)\n\(deployment.cluster.lastLines(deployment.cluster.nodes[node], 4))") {
+                guard let service = service(of: node) else { throw HarnessFailure(description: "\(deployment.name(node)) misses a key") }
+                let ready = HTTPClient.get("/ready", from: deployment.cluster.nodes[node].http)
+                seen = "serves \(service), and /ready answers \(ready?.status ?? 0): \(ready?.body ?? "")"
+                return service == wanted ?? service && (service == .someKeys || (service == .everyKey) == (ready?.status == 200))
+            }
+        }
+    }
+
+    /// All nodes serve, and `decree status --check` finds nothing to do.
+    func expectGreen() throws {
+        try expect(.everyKey, at: deployment.up)
+        var status = (succeeds: false, output: "")
+        try deployment.wait("decree status --check fails: \(status.output)") {
+            status = try deployment.attempt(["status", "--check"] + deployment.endpoint(deployment.up[0]))
+            return status.succeeds
+        }
+        try deployment.journal.awaitWrites()
+    }
+}
