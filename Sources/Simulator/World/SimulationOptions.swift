@@ -76,7 +76,8 @@ package struct SimulationOptions: Hashable, Sendable {
         else { return nil }
         let isSecond = draws(.formerRelease, perMille: 500)
         // The first release has few of the commands that clients of whole nodes send.
-        return isSecond && (isWholeNode || seed >= 10_000) ? .replicatedSettings : isWholeNode ? nil : .first
+        if isWholeNode { return isSecond ? .replicatedSettings : seed >= 70_000 ? .third : nil }
+        return isSecond && seed >= 10_000 ? .replicatedSettings : .first
     }
 
     /// The command that repeats this run.
