@@ -3,6 +3,15 @@
 groups:
   - name: decree
     rules:
+      # The other alerts that page need a node's metrics.
+      - alert: DecreeClusterDown
+        expr: absent(up{job="decree"} == 1)
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "No node of the cluster answers"
+          action: "Start the nodes. If they run, look at their http ports and at the targets of Prometheus."
+
       - alert: DecreeShardWithoutLeader
         expr: max by (shard) (decree_shard_leader) == 0
         for: 30s
@@ -91,12 +100,31 @@ groups:
           action: "The nodes' logs say why leaders step down: a slow disk or a lossy link, as a rule."
 
       - alert: DecreeSlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(decree_ledger_commit_duration_seconds_bucket[10m]))) > 0.25
-        for: 10m
+        expr: >
+          max by (instance) (decree_shard_disk_slow) == 1
+          or histogram_quantile(0.99, sum by (instance, le) (rate(decree_ledger_commit_duration_seconds_bucket[10m]))) > 0.25
+          and histogram_quantile(0.99, sum by (instance, le) (rate(decree_ledger_commit_duration_seconds_bucket[10m] offset 8m))) > 0.25
+        for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: "Commits at {{ $labels.instance }} take up to {{ $value | humanizeDuration }}"
-          action: "See what else writes to its disk. The shards that it leads wait for it."
+          summary: "The disk of {{ $labels.instance }} is slow"
+          action: "Look at the device, and at what else writes to it. Nodes with faster disks lead meanwhile."
+
+      - alert: DecreeDiskHangs
+        expr: max by (instance) (decree_shard_disk_hung) == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} completes no sync"
+          action: "Look at the device. The node's replicas store nothing, so one more failure may stop the shards."
+
+      - alert: DecreeDisksStopShard
+        expr: 2 * sum by (shard) (decree_shard_disk_hung) >= count by (shard) (decree_shard_disk_hung)
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "Hung disks leave {{ $labels.shard }} without a majority: its writes wait"
+          action: "decree status names the disks."
 
       - alert: DecreeFewFilesLeft
         expr: process_open_fds{job="decree"} / process_max_fds{job="decree"} > 0.9

@@ -1,0 +1,39 @@
+# For promtool test rules: which alerts fire three minutes into an outage.
+rule_files: [../../monitoring/alerts.yaml]
+tests:
+  - name: all nodes are down
+    interval: 1m
+    input_series:
+      - { series: 'up{job="decree", instance="a"}', values: 1 0 0 0 0 }
+      - { series: 'up{job="decree", instance="b"}', values: 1 0 0 0 0 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 4m
+        exp_samples: [{ labels: '{alertname="DecreeClusterDown"}', value: 1 }]
+
+  - name: one node is down, and one disk is slow
+    interval: 1m
+    input_series:
+      - { series: 'up{job="decree", instance="a"}', values: 1 0 0 0 0 }
+      - { series: 'up{job="decree", instance="b"}', values: 1 1 1 1 1 }
+      - { series: 'decree_shard_disk_slow{instance="b", shard="s"}', values: 0 1 1 1 1 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="DecreeNodeDown", instance="a"}', value: 1 }
+          - { labels: '{alertname="DecreeSlowDisk", instance="b"}', value: 1 }
+
+  - name: two disks of three hang
+    interval: 1m
+    input_series:
+      - { series: 'up{job="decree", instance="a"}', values: 1 1 1 1 1 }
+      - { series: 'decree_shard_disk_hung{instance="a", shard="s"}', values: 0 0 0 0 0 }
+      - { series: 'decree_shard_disk_hung{instance="b", shard="s"}', values: 0 1 1 1 1 }
+      - { series: 'decree_shard_disk_hung{instance="c", shard="s"}', values: 0 1 1 1 1 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="DecreeDiskHangs"}', value: 2 }
+          - { labels: '{alertname="DecreeDisksStopShard"}', value: 1 }
