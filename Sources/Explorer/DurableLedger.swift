@@ -63,7 +63,7 @@ struct DurableLedger: Hashable {
             identity: identity, promise: promise, recordedChosenUpTo: chosenUpTo, appliedUpTo: appliedUpTo,
             membership: Membership(stage: .bootstrapped, genesis: scenario.genesis.members),
             configurations: [ChosenConfiguration(slot: .none, configuration: scenario.genesis)] + configurations,
-            settings: [ChosenSettings(slot: .none, settings: scenario.replicatedSettings)], rows: rows.filter { $0.slot > chosenUpTo },
+            settings: [ChosenSettings(slot: Slot(1), settings: scenario.replicatedSettings)], rows: rows.filter { $0.slot > chosenUpTo },
             compactedUpTo: .none, stamp: self[chosenUpTo]?.stamp ?? .zero)
     }
 }

@@ -19,7 +19,7 @@ final class FeatureLevelGate {
     private let timeMax: TimeSpan
     private var waiting: [(level: UInt16, until: Instant, waiting: Waiting)] = []
     private var firstLedAt: Instant?
-    /// See `Group.isBeginning`. It lasts until the level rises, also while a member is added whose start is not known yet.
+    /// The log does not have the group's first level yet. That lasts only under a leader of an earlier release, which waits for all members.
     private var isBeginning: Bool = false
 
     init(timing: any TimingPort, waitingMax: Int, timeMax: TimeSpan) {
@@ -58,8 +58,8 @@ final class FeatureLevelGate {
     }
 
     /// Once the level is settled, returns the commands that it allows and refuses the others. Also refuses those that have timed out.
-    func ready(_ status: GroupStatus, isBeginning: @autoclosure () -> Bool) -> [Waiting] {
-        self.isBeginning = status.level == .first && status.isBootstrapped && (self.isBeginning || isBeginning())
+    func ready(_ status: GroupStatus) -> [Waiting] {
+        isBeginning = status.level < status.firstLevel
         if firstLedAt == nil, status.leader != nil { firstLedAt = timing.now }
         while let first = waiting.first, timing.now >= first.until {
             waiting.removeFirst().waiting.completion(.failed(.unavailable("no leader was reached in time: nothing happened")))

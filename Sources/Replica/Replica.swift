@@ -42,7 +42,7 @@ final class Replica {
     var onAnswer: (ReplicaAnswer) -> Void = { _ in }
 
     init(
-        _ group: Group, settings: ShardServer.Settings, compactedUpTo: Slot, ledger: any LedgerPort, table: any TablePort,
+        _ group: Group, settings: ShardServer.Settings, recovered: LedgerState, ledger: any LedgerPort, table: any TablePort,
         network: any NetworkPort, timing: any TimingPort, elections: ElectionLimiter, leases: SharedLeases
     ) {
         self.group = group
@@ -59,7 +59,7 @@ final class Replica {
         limits = settings.limits
         proposals = ProposalQueue()
         steps = StepPacing(usualWork: limits.stepWorkMax)
-        log = ReplicaLog(ledger, compactedUpTo: compactedUpTo, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
+        log = ReplicaLog(ledger, recovered: recovered, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
         feed = TableFeed(handedUpTo: group.handedUpTo)
         expiry = KeyExpiry(node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing)
     }

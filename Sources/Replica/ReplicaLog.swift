@@ -17,13 +17,16 @@ final class ReplicaLog {
     private var lastToken: UInt64 = 0
     /// The ledger has deleted its rows up to here, or soon will.
     private(set) var compactedUpTo: Slot
+    /// The chosen index that a restart would find in the ledger.
+    private(set) var syncedChosenUpTo: Slot
     /// Whether this replica's own disk has room.
     private(set) var hasRoom: Bool = true
     private(set) var catchUpCost: CatchUpCost = CatchUpCost()
 
-    init(_ ledger: any LedgerPort, compactedUpTo: Slot, tailSlots: Int, readBytesMax: Int) {
+    init(_ ledger: any LedgerPort, recovered: LedgerState, tailSlots: Int, readBytesMax: Int) {
         self.ledger = ledger
-        self.compactedUpTo = compactedUpTo
+        compactedUpTo = recovered.compactedUpTo
+        syncedChosenUpTo = recovered.recordedChosenUpTo
         self.readBytesMax = readBytesMax
         compaction = CompactionPolicy(tailSlots: tailSlots)
     }
@@ -61,14 +64,17 @@ final class ReplicaLog {
 
     func completed(_ event: StorageEvent) {
         switch event {
-        case .ledgerCommitted:
+        case .ledgerCommitted(let receipt):
             invariant(isCommitting, "each receipt belongs to the one commit in flight")
             isCommitting = false
+            syncedChosenUpTo = max(syncedChosenUpTo, receipt.chosenUpTo ?? .none)
         case .ledgerEntries(let read, let rows):
             catchUpCost.read(rows.entries)
             localReads.removeValue(forKey: read.token)?(rows.entries)
         case .snapshotOffered(let offer?): catchUpCost.made(offer)
-        case .snapshotInstalled(let snapshot): compactedUpTo = max(compactedUpTo, snapshot.slot)
+        case .snapshotInstalled(let snapshot):
+            compactedUpTo = max(compactedUpTo, snapshot.slot)
+            syncedChosenUpTo = max(syncedChosenUpTo, snapshot.appliedUpTo)
         case .roomChanged(let hasRoom): self.hasRoom = hasRoom
         default: break
         }

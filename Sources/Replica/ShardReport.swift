@@ -30,6 +30,8 @@ package struct ShardReport: Hashable, Sendable {
     package let members: [Configuration.Member]
     /// An earlier configuration still governs some open slots, so its quorum is needed too.
     package let isConfigurationPending: Bool
+    /// The ledger has recorded that the newest configuration governs all open slots.
+    package let isConfigurationStored: Bool
     /// First members that have not made contact yet.
     package let awaited: [NodeID]
     package let holdsLease: Bool
@@ -43,6 +45,10 @@ package struct ShardReport: Hashable, Sendable {
     package let compactedUpTo: Slot
     /// Whether this replica's own disk has room.
     package let hasRoom: Bool
+    /// How long a sync takes, if the disk is slow.
+    package let slowSyncTime: TimeSpan?
+    /// How long the ledger has owed a sync, if it stalls.
+    package let ledgerStall: TimeSpan?
     /// Nil if the replica awaits no snapshot.
     package let fetching: SnapshotFetch.Progress?
     /// The last snapshot that was made or offered here since the process started.
@@ -84,6 +90,7 @@ package struct ShardReport: Hashable, Sendable {
         configurationNumber = group.configuration?.number ?? 0
         members = group.configuration?.members ?? []
         isConfigurationPending = group.isConfigurationPending
+        isConfigurationStored = group.isConfigurationInForce(after: replica.log.syncedChosenUpTo)
         awaited = group.awaitedMembers
         holdsLease = group.leaseHolds(at: now)
         isQuiescent = replica.status.isQuiescent
@@ -92,6 +99,8 @@ package struct ShardReport: Hashable, Sendable {
         staleness = group.staleness(at: now)
         compactedUpTo = replica.log.compactedUpTo
         hasRoom = replica.log.hasRoom
+        slowSyncTime = group.isBootstrapped ? group.slowSyncTime : nil
+        ledgerStall = group.ledgerStall(at: now)
         let isAwaiting = group.awaitsSnapshot != nil
         fetching = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
         newestSnapshot = snapshots.newest

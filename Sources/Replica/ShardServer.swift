@@ -79,7 +79,7 @@ package final class ShardServer: CommandExecutor {
                 otherNodes: settings.otherNodes, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
                 ticket: leases?.ticket(ofShard: ordinal), random: timing.random(), aloneSince: aloneSince,
                 at: timing.now),
-            settings: settings, compactedUpTo: recovered.compactedUpTo, ledger: ledger, table: table, network: network, timing: timing,
+            settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
         clients = makeClient(settings, timing) { loopback.send($0, to: $1) }
         publisher = ChangePublisher(replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
@@ -246,7 +246,7 @@ package final class ShardServer: CommandExecutor {
         transactions.tick(isLeader: replica.status.leads != nil)
         updateChangeReporting()
         if publisher.expireCaches(hasClients: reportsChanges && hasTable, at: timing.now) { onChanges(nil) }
-        for (command, completion) in levelGate.ready(replica.status, isBeginning: replica.group.isBeginning) {
+        for (command, completion) in levelGate.ready(replica.status) {
             execute(command, isLocal: false, completion: completion)
         }
         snapshots.leads(replica.status.leads != nil)

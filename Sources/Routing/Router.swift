@@ -87,6 +87,12 @@ package final class Router: CommandService {
     /// How long a command waits for keys that are being handed over.
     var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
 
+    /// Finds out which of these shards keep this node from serving some keys.
+    package func probe(shards names: Set<String>, within timeout: TimeSpan, completion: @escaping ([String]) -> Void) {
+        let shards: [ShardDescription] = cluster.shards.filter { names.contains($0.name) }
+        routes.probe(Set(shards.map(\.id)), within: timeout, clock) { ids in completion(shards.filter { ids.contains($0.id) }.map(\.name)) }
+    }
+
     /// Reaches the shard directly, even if its source still serves its keys.
     package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
 

@@ -1,3 +1,4 @@
+import Dispatch
 package import Paxos
 
 /// Runs a store's work, one piece at a time, in the order in which it was enqueued.
@@ -9,9 +10,17 @@ package protocol StorageExecutor: Sendable {
     func runIfIdle(_ work: () -> Bool) -> Bool
     /// The same for work that changes nothing and takes its own locks. Work that is enqueued meanwhile may run beside it.
     func readIfIdle(_ work: () -> Bool) -> Bool
+    /// Returns how long `work` takes. Call it from enqueued work.
+    func measure(_ work: () -> Void) -> TimeSpan
 }
 
 extension StorageExecutor {
     package func runIfIdle(_ work: () -> Bool) -> Bool { false }
     package func readIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
+
+    package func measure(_ work: () -> Void) -> TimeSpan {
+        let start: UInt64 = DispatchTime.now().uptimeNanoseconds
+        work()
+        return TimeSpan(nanoseconds: Int64(DispatchTime.now().uptimeNanoseconds - start))
+    }
 }

@@ -5,7 +5,9 @@ import Paxos
 package enum WireVersion {
     /// Every release speaks this version, and every connection begins with it.
     package static let first: UInt8 = 3
-    package static let newest: UInt8 = 4
+    /// Heartbeat replies have the sync time. The header is that of version 4.
+    static let syncTimes: UInt8 = 5
+    package static let newest: UInt8 = syncTimes
 }
 
 /// The header of every frame, the same in a datagram and on a stream. Numbers are little-endian. Magic and version never change their places:

@@ -74,6 +74,7 @@ extension HeartbeatReply {
         bytes.writeLittle(reach)
         bytes.writeFlags(isQuiescent, storedUpTo != nil)
         storedUpTo?.write(to: &bytes)
+        if version >= WireVersion.syncTimes { bytes.writeLittle(UInt16(clamping: (syncTime?.nanoseconds ?? 0) / 1_000_000)) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -85,7 +86,8 @@ extension HeartbeatReply {
         self.init(
             ballot: ballot, sentAt: sentAt, acknowledgement: acknowledgement, chosenUpTo: chosenUpTo, appliedUpTo: appliedUpTo,
             probe: probe, hasRoom: hasRoom, supportedLevel: level, reach: reach, isQuiescent: isQuiescent,
-            storedUpTo: hasStored ? try Slot(from: &reader) : nil)
+            storedUpTo: hasStored ? try Slot(from: &reader) : nil,
+            syncTime: reader.version >= WireVersion.syncTimes ? .milliseconds(Int64(try reader.integer(as: UInt16.self))) : nil)
     }
 }
 

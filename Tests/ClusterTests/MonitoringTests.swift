@@ -58,6 +58,38 @@ extension ClusterTests {
             }
         }
 
+        private static func expectReadiness(_ code: Int, of node: Cluster.Node, _ cluster: Cluster, _ when: String) {
+            let isRight = Deadline(30).wait { HTTPClient.get("/ready", from: node.http)?.status == code }
+            cluster.expect(isRight, "\(when), \(node.name) says \(String(describing: HTTPClient.get("/ready", from: node.http)))")
+        }
+
+        @Test(.timeLimit(.minutes(5))) func aNodeIsReadyIfItServesEveryKey() async throws {
+            let placed = "nodes: [dc1, dc2, dc3]"
+            try await withCluster(try Cluster(nodeCount: 4, shards: "  low: { keys: '*', \(placed) }")) { cluster in
+                try cluster.startAll()
+                let (first, third, remote) = (cluster.nodes[0], cluster.nodes[2], cluster.nodes[3])
+                for node in cluster.nodes { Self.expectReadiness(200, of: node, cluster, "at the start") }
+                cluster.expect(Deadline(60).wait { cluster.nodes.allSatisfy { cluster.status($0)?.map?.epoch == 1 } }, "no map")
+                cluster.kill([third])
+                try FileManager.default.removeItem(atPath: cluster.data(of: third))
+                try cluster.start(third)
+                Self.expectReadiness(200, of: third, cluster, "without its directory")
+
+                cluster.kill([third])
+                let path = cluster.directory + "/split.yaml"
+                try cluster.writeConfiguration(
+                    shards: "  low: { keys: ..m, \(placed) }\n  high: { keys: m.., from: low, \(placed) }", to: path)
+                _ = try Program.run([DecreeExecutable.path, "apply", "--config", path, "--wait", "3"], seconds: 90)
+                for node in [first, remote] {
+                    let knows = Deadline(30).wait { HTTPClient.get("/node.json", from: node.http)?.body.contains("m..") == true }
+                    cluster.expect(knows, "\(node.name) does not know of the split")
+                    Self.expectReadiness(200, of: node, cluster, "while a split waits")
+                }
+                cluster.kill([cluster.nodes[1]])
+                for node in [first, remote] { Self.expectReadiness(503, of: node, cluster, "without a majority") }
+            }
+        }
+
         @Test(.timeLimit(.minutes(3))) func alertsAndDashboardUseMetricsThatNodesHave() async throws {
             let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../monitoring").path
             try await withCluster(try Cluster(settings: "tls: { certificates: ., plain: accept }")) { cluster in
@@ -83,6 +115,8 @@ extension ClusterTests {
                 }
                 let rules = try Program.run([promtool, "check", "rules", "\(folder)/alerts.yaml"])
                 cluster.expect(rules.ending == .exited(0), rules.output)
+                let alerts = try Program.run([promtool, "test", "rules", "\(folder)/../Tests/Alerts/outages.yaml"])
+                cluster.expect(alerts.ending == .exited(0), alerts.output)
                 for (node, text) in zip(cluster.nodes, texts()) {
                     let path = "\(cluster.directory)/\(node.name).metrics"
                     try text.write(toFile: path, atomically: true, encoding: .utf8)

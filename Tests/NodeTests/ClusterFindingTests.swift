@@ -47,7 +47,8 @@ import Testing
     }
 
     private func missing(_ report: String) throws -> [String] {
-        Readiness.missing(try JSONDecoder().decode(StatusDocument.self, from: Data(report.utf8)), settings: ClusterSettings())
+        Readiness.doubts(try JSONDecoder().decode(StatusDocument.self, from: Data(report.utf8)), settings: ClusterSettings())
+            .map { "\($0.key): \($0.value)" }
     }
 
     @Test func aHealthyClusterHasNone() throws {
@@ -119,6 +120,19 @@ import Testing
         #expect(
             try findings([status("dc1", role: "leader", more: full), follower, follower]).first
                 == "failure: shard1 refuses writes: the disk of its leader has no room, and no other node can take over.")
+    }
+
+    @Test func slowAndHungDisksAreNamed() throws {
+        let (leader, hung) = (status("dc1", role: "leader"), #""unsyncedMilliseconds": 3200,"#)
+        let third = status("dc3", role: "follower", more: hung)
+        #expect(
+            try findings([leader, status("dc2", role: "follower", more: #""slowSyncMilliseconds": 300,"#), third]) == [
+                "warning: The disk of D2 (dc2) is slow: a sync takes 300 ms.",
+                "warning: The disk of D3 (dc3) hangs: it has not completed a sync for 3 s.",
+            ])
+        #expect(
+            try findings([leader, status("dc2", role: "follower", more: hung), third]).first
+                == "failure: shard1 can't write: its majority needs the hung disk of dc2 or dc3.")
     }
 
     @Test func readyIsWhoReachesTheLeaderAndIsCurrent() throws {

@@ -62,6 +62,15 @@ import Testing
         #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .comesIntoForce)
     }
 
+    @Test func aVoteCountsOnceTheMembersHaveStoredIt() throws {
+        let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true)))
+        let late = shard(role: "follower", incarnation: "new", isPending: true)
+        #expect(try step([leader, node("dc2", late)]) == .comesIntoForce)
+        let unsynced = shard(role: "follower", incarnation: "new").replacing(#""boot""#, with: #""isConfigurationStored": false, "boot""#)
+        #expect(try step([leader, node("dc2", unsynced)]) == .comesIntoForce)
+        #expect(try step([leader]) == .noReport)
+    }
+
     @Test func theNewerOfTwoLeadersIsBelieved() throws {
         let old = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true)))
         let new = node("dc3", shard(role: "leader", incarnation: "3", round: 8, member: member("other", isVoter: true)))

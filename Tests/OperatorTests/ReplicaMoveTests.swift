@@ -70,6 +70,13 @@ import Testing
         #expect(try steps(["a": pending, "b": follower, "c": follower, "d": Replica()]) == [.setMembers(leader: "a")])
     }
 
+    @Test func aMoveEndsOnceTheRunningMembersKnowOfIt() throws {
+        let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
+        let late = Replica(role: "follower", chosen: 8, isPending: true)
+        #expect(try steps(["a": leader, "b": follower, "c": late]) == [.wait("c has yet to store who the members are")])
+        #expect(try steps(["a": leader, "b": follower]) == [])
+    }
+
     @Test func aNewNodeFirstMakesAReplica() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "d"))
         #expect(try steps(["a": leader, "b": follower, "c": Replica(), "d": follower]) == [.addReplica(on: "c")])

@@ -134,11 +134,11 @@ struct Fixture {
         step(receiver, .received(Envelope(from: identity(sender), to: identity(receiver), configuration: 1, message: message)))
     }
 
-    mutating func sync(_ node: NodeID) throws {
+    mutating func sync(_ node: NodeID, within time: TimeSpan = .zero) throws {
         guard let write = unsynced[index(node)] else { return }
         unsynced[index(node)] = nil
         try ledgers[index(node)].commit(write)
-        step(node, .persisted(SyncReceipt(committed: write)))
+        step(node, .persisted(SyncReceipt(committed: write, within: time)))
     }
 
     mutating func pass(_ span: TimeSpan) { now = now + span }

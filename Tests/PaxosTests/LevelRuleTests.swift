@@ -21,6 +21,32 @@ private let n3 = NodeID(rawValue: 3)
         #expect(fixture[n1].lastSlot == last, "once")
     }
 
+    @Test(arguments: [FeatureLevel.newest, .third, .replicatedSettings, .first])
+    func aNewGroupBeginsAtItsMembersLevelThoughOneIsLostAndAllRestart(oldest: FeatureLevel) throws {
+        var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
+        fixture.supportedLevels[2] = oldest
+        fixture.restart(n3)
+        try fixture.live(3)
+        try #require(fixture.groups.allSatisfy { $0.isBootstrapped && $0.leads == nil })
+        for node in [n1, n2] { fixture.restart(node) }
+        try fixture.elect(n1) { $0.to.node == n3 }
+        #expect(fixture[n1].isReadable && fixture[n1].level == oldest)
+    }
+
+    @Test func firstMembersThatDoNotReachEachOtherLearnTheLevel() throws {
+        var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
+        try fixture.live(5) { $0.from.node != n1 && $0.to.node != n1 }
+        #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.firstLevel == .newest })
+    }
+
+    @Test func anIntroductionInTheFirstWireVersionDoesNotLowerTheLevel() throws {
+        var fixture = try Fixture(supporting: .newest, isBootstrapped: false, drawing: [n1, n2, n3])
+        let early = Message.introduction(Introduction(stage: .bootstrapping, members: [], wantsAnswer: false))
+        for node in [n2, n3] { fixture.handle(early, from: node, at: n1) }
+        try fixture.live(5)
+        #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.firstLevel == .newest })
+    }
+
     @Test func oneOldMemberKeepsItDown() throws {
         var fixture = try Fixture(supporting: .newest)
         fixture.supportedLevels[2] = .first

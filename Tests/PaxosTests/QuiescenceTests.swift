@@ -74,6 +74,17 @@ struct QuiescenceTests {
         #expect(fixture[n1].status.isQuiescent)
     }
 
+    /// The chosen index of a slow write gets a sync of its own, which may begin when the group is quiescent already.
+    @Test(arguments: 4...9) func aLeaderWhoseLastWriteHangsHandsOver(slowBeats: Int) throws {
+        var fixture = try Fixture.quiescent()
+        fixture.stalled = [n1]
+        fixture.propose(["a"], at: n1)
+        try fixture.run(for: slowBeats * 50)
+        try fixture.sync(n1)
+        try fixture.run(for: 1_500)
+        #expect(fixture[n1].leads == nil && (fixture[n2].leads != nil || fixture[n3].leads != nil))
+    }
+
     @Test func whatANodeHasGrantedBindsItsReplica() throws {
         var fixture = try Fixture.quiescent()
         let promised = fixture[n2].promised

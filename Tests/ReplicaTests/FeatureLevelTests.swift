@@ -50,10 +50,10 @@ import Testing
     }
 
     /// For `below`, a router would split `MGET` and answer `CROSSSHARD`.
-    @Test(arguments: [true, false]) func aNewGroupThatLosesAMemberIsNotTakenForAnOldOne(isNew: Bool) throws {
+    @Test func aNewGroupThatLosesAMemberIsNotTakenForAnOldOne() throws {
         let world = World(seed: 42, cluster: ClusterSettings(), preferredLeader: NodeID(rawValue: 1))
         for machine in world.machines {
-            machine.startNumber = isNew ? 7 : 0
+            machine.startNumber = 7
             machine.start()
         }
         #expect(world.run { world.machines.allSatisfy { $0.life?.server.report.role == .follower } })
@@ -62,8 +62,12 @@ import Testing
         let server = try #require(world.leader?.life?.server)
         var reply: ServiceReply?
         server.execute(.query(.part(PartRead())), isLocal: false) { reply = $0 }
-        let waits = "a new shard takes this command once all its replicas have answered its leader: nothing happened"
-        #expect(reply == .failed(isNew ? .unavailable(waits) : .below(.third)))
+        world.run(for: .milliseconds(500))
+        #expect(server.report.level == .newest)
+        guard case .outcome? = reply else {
+            Issue.record("the reply is \(String(describing: reply))")
+            return
+        }
     }
 
     @Test func aReplicaThatIsRemovedAnswersAllThatWaits() throws {

@@ -49,7 +49,7 @@ struct SeedTests {
     /// In this run sessions expire while four nodes look for the only member. A write that two nodes have at once would be in doubt.
     @Test func nodesThatAreNoMembersAskOneNodeAtATime() { expectKept(SimulationOptions(seed: 437_841_496_798, profile: .disk)) }
 
-    /// The level can't be raised while a member is silent.
+    /// A witness joins only from the second level on.
     @Test func aWitnessThatIsLostBeforeTheLevelIsRaisedIsReplaced() { expectKept(SimulationOptions(seed: 606_766_908_853, profile: .wan)) }
 
     /// In this run the leader's answer to a witness is under way for longer than the bound on staleness.

@@ -18,12 +18,15 @@ import Wire
         try receiver.heard(sender.hello, from: one)
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>) func everyMessageComesBackAsItWasInVersion4(seed: UInt64) throws {
-        try greet()
-        var maker = MessageMaker(seed: seed, version: 4)
+    @Test(arguments: 1...20 as ClosedRange<UInt64>, [4, 5] as [UInt8]) func everyMessageComesBackAsItWas(seed: UInt64, newest: UInt8) throws
+    {
+        let receiver = FrameCodec(cluster: cluster(), node: two, newestVersion: newest)
+        try sender.heard(receiver.hello, from: two)
+        try receiver.heard(sender.hello, from: one)
+        var maker = MessageMaker(seed: seed, version: newest)
         let sections = maker.sections()
         let frame = sender.frame(of: sections)
-        #expect(version(of: frame) == 4)
+        #expect(version(of: frame) == newest)
         #expect(try receiver.sections(in: frame) == sections)
         for section in sections { #expect(try receiver.sections(in: sender.frame(of: [section])) == [section]) }
     }
@@ -44,7 +47,7 @@ import Wire
     @Test func aPeerIsSpokenToInTheFirstVersionUntilItSaysThatItKnowsMore() throws {
         #expect(version(of: sender.frame(of: [])) == 3)
         try sender.heard(receiver.hello, from: two)
-        #expect(version(of: sender.frame(of: [])) == 4)
+        #expect(version(of: sender.frame(of: [])) == 5)
         sender.reconnects(to: two)
         #expect(version(of: sender.frame(of: [])) == 3)
     }
@@ -56,7 +59,7 @@ import Wire
         #expect(version(of: sender.frame(of: [])) == 3)
         let old = FrameCodec(cluster: cluster(), node: two, newestVersion: 3, supportedLevel: .first)
         #expect(old.hello == nil)
-        #expect(throws: WireError.version(theirs: 4, newest: 3)) {
+        #expect(throws: WireError.version(theirs: 5, newest: 3)) {
             try sender.heard(receiver.hello, from: two)
             _ = try old.frame(datagram: sender.frame(of: []))
         }
@@ -120,6 +123,7 @@ import Wire
     }
 
     @Test func theHeaderOfVersion4IsWhatItWas() throws {
+        let receiver = FrameCodec(cluster: cluster(), node: two, newestVersion: 4)
         sender.clusterIdentity = 0x0102_0304_0506_0708
         try sender.heard(receiver.hello, from: two)
         let frame = sender.frame(of: [.link(.echo(number: 7))])

@@ -23,6 +23,18 @@ extension ClusterFinding {
     /// A second is long, also between continents.
     private static let slowMilliseconds = 1000.0
 
+    /// Nil unless the node's disk is slow, or hangs.
+    static func slowDisk(of node: String, _ status: StatusDocument) -> ClusterFinding? {
+        let replicas: [StatusDocument.Shard] = (status.shards + [status.map?.replica].compactMap(\.self)).filter(\.hasSlowDisk)
+        let hang: Int? = replicas.filter(\.isDiskHung).compactMap(\.unsyncedMilliseconds).max()
+        let slowness: String? = replicas.compactMap(\.slowSyncMilliseconds).max().map { "is slow: a sync takes \($0) ms" }
+        guard let state = hang.map({ "hangs: it has not completed a sync for \($0 / 1000) s" }) ?? slowness else { return nil }
+        return ClusterFinding(
+            weight: .warning, text: "The disk of \(node) \(state).",
+            advice:
+                "Look at the device of its data directory, and at what else writes there. Nodes with faster disks lead until it recovers.")
+    }
+
     /// Nil if commands are fast enough. `traffic` is by the datacenter's name.
     static func slowness(_ traffic: [(datacenter: String, rate: NodeTraffic.Rate)]) -> ClusterFinding? {
         let slow = traffic.filter { ($0.rate.p99Milliseconds ?? 0) >= slowMilliseconds }

@@ -28,6 +28,8 @@ final class Monitor {
     private var latest: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
     /// The last request to the node's event loop.
     private var collected: EventLoopFuture<NodeReport>
+    /// The last check of readiness. Requests share it while it runs, and for the rest of `reportAge`.
+    private var checked: (future: EventLoopFuture<[String]>, sharedUntil: NIODeadline)?
     private var isStopped = false
     private var latestPicture: (future: EventLoopFuture<ClusterPicture>, askedAt: NIODeadline)?
     private var history = TrafficHistory()
@@ -52,14 +54,15 @@ final class Monitor {
     /// Stops asking the node, and waits for its last reply, which needs this event loop.
     func stop() -> EventLoopFuture<Void> {
         isStopped = true
-        return EventLoopFuture.andAllComplete([collected], on: eventLoop)
+        return EventLoopFuture.andAllComplete(
+            [collected.map { _ in () }, checked?.future.map { _ in () }].compactMap(\.self), on: eventLoop)
     }
 
     func respond(to path: String) -> EventLoopFuture<HTTPAnswer> {
         switch path {
         case "/metrics": answer { $0.metrics($1) }
         case "/health": answer { _, _ in .line("healthy") }
-        case "/ready": answer { $0.readiness($1) }
+        case "/ready": orTimeout(report().assumeIsolated().flatMap { [self] in readiness($0) }.nonisolated())
         case "/node.json": answer { monitor, report in .json(monitor.document(report)) }
         case "/cluster.json": picture().map { .json($0) }
         default:
@@ -72,7 +75,11 @@ final class Monitor {
     // MARK: - This node
 
     private func answer(_ make: @escaping (Monitor, NodeReport) -> HTTPAnswer) -> EventLoopFuture<HTTPAnswer> {
-        report().assumeIsolated().map { make(self, $0) }.nonisolated().flatMapErrorThrowing { _ in
+        orTimeout(report().assumeIsolated().map { make(self, $0) }.nonisolated())
+    }
+
+    private func orTimeout(_ answer: EventLoopFuture<HTTPAnswer>) -> EventLoopFuture<HTTPAnswer> {
+        answer.flatMapErrorThrowing { _ in
             .line("the node has not answered for \(Self.reportTimeout.nanoseconds / 1_000_000_000) s", status: 503)
         }
     }
@@ -110,9 +117,19 @@ final class Monitor {
         return HTTPAnswer(contentType: MetricsText.contentType, body: Array(text.utf8))
     }
 
-    private func readiness(_ report: NodeReport) -> HTTPAnswer {
-        let missing = Readiness.missing(report.status, settings: cluster.settings)
-        return missing.isEmpty ? .line("ready") : .line(missing.joined(separator: "; "), status: 503)
+    private func readiness(_ report: NodeReport) -> EventLoopFuture<HTTPAnswer> {
+        missing(report).map { $0.isEmpty ? .line("ready") : .line($0.joined(separator: "; "), status: 503) }
+    }
+
+    private func missing(_ report: NodeReport) -> EventLoopFuture<[String]> {
+        guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.eof) }
+        if let checked, eventLoop.now < checked.sharedUntil { return checked.future }
+        let doubts: [String: String] = Readiness.doubts(report.status, settings: cluster.settings)
+        let future: EventLoopFuture<[String]> = runtime.checkReadiness(doubts: doubts).hop(to: eventLoop)
+        let end: NIODeadline = (latest?.askedAt ?? eventLoop.now) + Self.reportAge
+        checked = (future, .distantFuture)
+        future.assumeIsolated().whenComplete { [self] _ in checked?.sharedUntil = end }
+        return future
     }
 
     private func document(_ report: NodeReport) -> NodeDocument {

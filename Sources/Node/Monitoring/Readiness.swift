@@ -1,22 +1,24 @@
 import Paxos
 package import Sharding
 
-/// Whether a node can serve its clients, for `/ready`.
+/// Whether a node serves every key, for `/ready`. Its status can show that it reaches a shard, but not that it serves none of that shard's keys:
+/// another node's replica may answer, or the keys may be in another shard. So a read decides wherever the status leaves a doubt.
 package enum Readiness {
-    /// One line for each shard that lacks something. Empty if the node is ready.
-    package static func missing(_ status: StatusDocument, settings: ClusterSettings) -> [String] {
+    static let readTimeout: TimeSpan = .milliseconds(1500)
+
+    /// Why the node may not reach a shard's leader, by the shard's name.
+    package static func doubts(_ status: StatusDocument, settings: ClusterSettings) -> [String: String] {
         // A short bound on staleness is for single reads. It would be reached now and then in a healthy cluster.
-        let ageMax = max(Int64(settings.stalenessMax.milliseconds), 1000)
-        return status.shards.compactMap { shard in missing(shard, status, ageMax: ageMax).map { "\(shard.name): \($0)" } }
+        let ageMax: Int64 = max(Int64(settings.stalenessMax.milliseconds), 1000)
+        return status.shards.reduce(into: [:]) { $0[$1.name] = doubt($1, status, ageMax: ageMax) }
     }
 
-    private static func missing(_ shard: StatusDocument.Shard, _ status: StatusDocument, ageMax: Int64) -> String? {
+    private static func doubt(_ shard: StatusDocument.Shard, _ status: StatusDocument, ageMax: Int64) -> String? {
         if let problem = shard.olderCopy { return problem }
+        if let time = shard.unsyncedMilliseconds { return "its disk has not completed a sync for \(time) ms" }
         switch shard.role {
         case "leader": return nil
-        case StatusDocument.Shard.withoutReplica:
-            let isReached = status.peers.contains { $0.path != "down" && shard.nodes?.contains($0.node) ?? true }
-            return isReached ? nil : "none of its nodes answers this one"
+        case StatusDocument.Shard.withoutReplica: return "no leader answers this node"
         case "unborn":
             return "waits for \(shard.waitingFor.joined(separator: ", ")): a new cluster serves once all nodes have reached each other"
         case "stranger": return "this replica is not a member of its group: see decree replace"
@@ -24,7 +26,9 @@ package enum Readiness {
         }
         if shard.fetching != nil { return "catches up: it needs a snapshot from another node" }
         guard let leader = shard.leader else { return "no leader is known" }
-        if status.peers.contains(where: { $0.node == leader && $0.path == "down" }) {
+        // Heartbeats may pass as datagrams, while commands need streams.
+        if status.peers.contains(where: { $0.node == leader && ($0.path == "down" || $0.reachesByTCP == false || $0.hearsByTCP == false) })
+        {
             return "its leader \(leader) does not answer this node"
         }
         guard let age = shard.stalenessMilliseconds else { return "catches up: nothing is known yet of how old its table is" }

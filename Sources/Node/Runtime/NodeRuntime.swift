@@ -88,6 +88,15 @@ final class NodeRuntime {
 
     var mapLevel: UInt16 { shards.router?.map?.featureLevel ?? 0 }
 
+    /// Reads from the shards of `Readiness.doubts`. `completion` gets one line for each reason why some keys are not served.
+    func checkReadiness(doubts: [String: String], completion: @escaping ([String]) -> Void) {
+        guard let router = shards.router else { return completion(["the node stops"]) }
+        router.probe(shards: Set(doubts.keys), within: Readiness.readTimeout) { [gateway] names in
+            let users: [String] = gateway.awaitsUsers ? ["this new node has yet to learn the cluster's users"] : []
+            completion(names.map { "\($0): \(doubts[$0] ?? "")" } + users)
+        }
+    }
+
     func show(_ map: StatusDocument.Map, removed: [NodeID: String]) {
         describer.map = map
         ports?.peers.useRemoved(removed, epoch: UInt64(map.epoch))

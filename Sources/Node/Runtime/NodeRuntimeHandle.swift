@@ -141,6 +141,16 @@ final class NodeRuntimeHandle: Sendable {
         return report.futureResult
     }
 
+    /// Empty if the node is ready. May be called on any thread.
+    func checkReadiness(doubts: [String: String]) -> EventLoopFuture<[String]> {
+        let missing: EventLoopPromise<[String]> = first.eventLoop.makePromise()
+        first.eventLoop.execute { [first] in
+            first.value.loop.takePosted()
+            first.value.checkReadiness(doubts: doubts) { missing.succeed($0) }
+        }
+        return missing.futureResult
+    }
+
     /// False if the stop took too long. Some client or shard was then left as after a crash.
     func stop() async -> Bool {
         groups.withLock { $0 = nil }

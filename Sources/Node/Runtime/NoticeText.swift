@@ -105,6 +105,8 @@ enum NoticeText {
         case .steppedDown(let ballot, let reason): "no longer leads with \(name(ballot)): \(text(reason))"
         case .follows(let node, let ballot): "follows \(name(node)), \(name(ballot))"
         case .handsOver(let node): "hands leadership over to \(name(node))"
+        case .diskChanged(let time?): "the disk is slow: a sync takes \(milliseconds(time)); a node with a faster disk leads if it can"
+        case .diskChanged(nil): "the disk is no longer slow"
         case .reachesMore(let node, let count, let own):
             "\(name(node)) has TCP connections with \(count) voters, itself included, and this node with \(own): leadership goes there"
         case .membersWanted(let nodes, let refusal):

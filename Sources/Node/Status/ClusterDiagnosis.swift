@@ -9,6 +9,7 @@ package struct ClusterDiagnosis {
         case noLeader
         case twoHistories(nodes: [[String]])
         case noRoom
+        case hungDisks(nodes: [String])
         case dispute(nodes: [String])
         case olderCopy(node: Int, String)
         case spare(node: Int)
@@ -83,6 +84,7 @@ package struct ClusterDiagnosis {
             }
         let voters: [String] = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.newestShards.first?.nodes ?? []
         let absent: [String] = voters.filter { !["leader", "follower"].contains(row.replica(of: name, on: $0)?.role) }
+        let hung: [String] = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
         let isStalled: Bool = all.contains { $0.replica.stall != nil }
         let isLost: Bool = !isLed && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
@@ -91,6 +93,8 @@ package struct ClusterDiagnosis {
         } else if isLost {
             withoutMajority.append(name)
             missing.formUnion(absent)
+        } else if !hung.isEmpty, (hung.count + absent.count) * 2 >= voters.count {
+            note(.hungDisks(nodes: hung))
         } else if !isLed, !isStalled {
             note(.noLeader)
         }
@@ -170,6 +174,11 @@ package struct ClusterDiagnosis {
                 (
                     .failure, "\(names) \(verb("refuse")) writes: the disk of \(its) leader has no room, and no other node can take over.",
                     "Make room on the disks of \(its) nodes."
+                )
+            case .hungDisks(let nodes):
+                (
+                    .failure, "\(names) can't write: \(its) majority needs the hung disk of \(nodes.joined(separator: " or ")).",
+                    "More than half of \(its) nodes have to run with a disk that works."
                 )
             case .dispute(let nodes):
                 (
@@ -261,6 +270,7 @@ package struct ClusterDiagnosis {
                     weight: .warning, text: "The disk of \(Self.name(of: node)) has less room than its reserve.",
                     advice: "Make room there. Deletes are still accepted; writes go on by themselves once there is room."))
         }
+        if let disk = ClusterFinding.slowDisk(of: Self.name(of: node), document) { findings.append(disk) }
         for peer in document.peers where status.answers(peer.node) {
             let way: String = status.text(peer)
             guard way.contains(", no ") || peer.path == "down" else { continue }

@@ -85,7 +85,9 @@ package struct StatusComposer {
             keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil,
             undecidedCount: report.transactions.isEmpty ? nil : report.transactions.count,
             undecided: report.transactions.isEmpty ? nil : report.transactions.prefix(Self.transactionsMax).map(transaction),
-            genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum))
+            genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum),
+            isConfigurationStored: report.isConfigurationStored, slowSyncMilliseconds: report.slowSyncTime.map { Int($0.milliseconds) },
+            unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) })
     }
 
     private static let transactionsMax: Int = 16

@@ -133,6 +133,12 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var tableBytes: UInt64?
         /// Another program that keeps this replica from writing its files.
         package var stall: String?
+        /// Whether a restart would find the newest configuration in force. Nil before release 0.4.0.
+        package var isConfigurationStored: Bool?
+        /// Set while the disk is slow: how long a sync of the ledger takes.
+        package var slowSyncMilliseconds: Int?
+        /// Set while the ledger stalls: how long it has owed a sync.
+        package var unsyncedMilliseconds: Int?
     }
 
     package struct Transaction: Codable, Hashable, Sendable {
@@ -261,4 +267,7 @@ extension StatusDocument.Shard {
 
     package var hasReplica: Bool { role != Self.withoutReplica }
     package var hasKeys: Bool { hasReplica && isWitness != true }
+    /// A reader or a full disk also stalls the ledger. They are reported as such.
+    var isDiskHung: Bool { unsyncedMilliseconds != nil && stall == nil && hasRoom != false }
+    package var hasSlowDisk: Bool { isDiskHung || slowSyncMilliseconds != nil }
 }

@@ -56,7 +56,9 @@ package struct ReplicaMove: Hashable, Sendable {
         let isSettled =
             missing.isEmpty && present.count == next.count && members.allSatisfy(\.isVoter) && view.isConfigurationPending != true
         let change: [Step] = isSettled ? [] : [.setMembers(leader: leader)]
-        steps = (preparations.isEmpty ? change : preparations) + left.compactMap { Self.cleanup($0, name, status, isStored: isStored) }
+        let open: [Step] =
+            (preparations.isEmpty ? change : preparations) + left.compactMap { Self.cleanup($0, name, status, isStored: isStored) }
+        steps = open.isEmpty ? status.uninformedMembers(view).prefix(1).map { .wait("\($0) has yet to store who the members are") } : open
     }
 
     /// A replica keeps its role for life. So a member that is to have the other role leaves the group, and comes back as a new replica. One member
@@ -117,12 +119,26 @@ extension ClusterStatus {
     /// Whether most members have all slots that earlier members voted on. Only then could the group recover without the files of former members.
     func storesWholeLog(_ leader: StatusDocument.Shard, shard: String) -> Bool {
         let voters = (leader.members ?? []).filter(\.isVoter)
-        let complete = voters.filter { voter in
-            guard let replica = replica(of: shard, on: voter.node) else { return false }
-            return replica.configuration == leader.configuration && replica.isConfigurationPending == false
-        }
+        let complete = voters.filter { replica(of: shard, on: $0.node)?.hasStoredConfiguration(of: leader) == true }
         // A new witness lacks the older slots, so it can't pass them on to a full replica.
         if voters.contains(where: \.isWitness), !voters.allSatisfy({ $0.isWitness || complete.contains($0) }) { return false }
         return complete.count > voters.count / 2
+    }
+
+    /// The running members that would still count on former members, if they lost the leader now or restarted.
+    func uninformedMembers(_ leader: StatusDocument.Shard) -> [String] {
+        (leader.members ?? []).filter { member in
+            // A member that has lost its directory learns nothing until it is replaced.
+            guard let own = replica(of: leader.name, on: member.node), own.incarnation == member.incarnation, own.role != "stranger"
+            else { return false }
+            return member.isVoter && !own.hasStoredConfiguration(of: leader)
+        }.map(\.node)
+    }
+}
+
+extension StatusDocument.Shard {
+    /// Releases before 0.4.0 say only what they have in memory.
+    fileprivate func hasStoredConfiguration(of leader: StatusDocument.Shard) -> Bool {
+        configuration == leader.configuration && isConfigurationPending == false && isConfigurationStored != false
     }
 }

@@ -89,11 +89,12 @@ package struct ShardChanges {
         return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
     }
 
-    /// Leaders hand over by themselves, to a node that runs and keeps up.
+    /// Leaders hand over by themselves, to a node that runs and keeps up, unless its disk is slow.
     func leaderMoves(_ status: ClusterStatus) -> [(shard: String, line: String)] {
         cluster.shards.compactMap { shard in
             guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.answers(wanted),
-                let leader = status.leader(of: shard.name), leader != wanted
+                let leader = status.leader(of: shard.name), leader != wanted,
+                status.replica(of: shard.name, on: wanted)?.hasSlowDisk != true
             else { return nil }
             return (shard.name, "leadership goes from \(leader) to \(wanted)")
         }

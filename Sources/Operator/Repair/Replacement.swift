@@ -70,33 +70,36 @@ package struct Replacement {
         case ask(leader: String)
         /// The node is a learner. It has applied `applied` of the chosen slots.
         case catchesUp(applied: UInt64, of: UInt64)
-        /// The configuration in which the node votes is chosen, but an earlier one still governs open slots. If another node were lost now,
-        /// the shard would stop.
+        /// The configuration in which the node votes is chosen, but some member has not stored that it governs all open slots. If the
+        /// leader were lost now, the shard would stop.
         case comesIntoForce
         case noLeader
+        /// The node does not answer, or does not know the shard yet.
+        case noReport
     }
 
+    /// The node's own list would not do: the node may stop answering, or have an old map.
     private func shards(of status: ClusterStatus) -> [String] {
-        let shards: [StatusDocument.Shard] = status.nodes.first { $0.name == node }?.status?.shards ?? []
-        return shards.filter { shard in
-            guard status.leader(of: shard.name) == nil else { return status.isMember(node, shard.name) }
-            return shard.hasReplica || status.voters(of: shard.name)?.contains(node) == true
-        }.map(\.name)
+        status.shardNames.filter { shard in
+            guard status.leader(of: shard) == nil else { return status.isMember(node, shard) }
+            return status.replica(of: shard, on: node)?.hasReplica == true || status.voters(of: shard)?.contains(node) == true
+        }
     }
 
     private func step(_ shard: String, in status: ClusterStatus) -> Step { Self.step(of: node, shard, in: status) }
 
     package static func step(of node: String, _ shard: String, in status: ClusterStatus) -> Step {
-        guard let own = status.replica(of: shard, on: node), let leader = status.leader(of: shard),
-            let view = status.replica(of: shard, on: leader)
-        else { return .noLeader }
+        guard let own = status.replica(of: shard, on: node) else { return .noReport }
+        guard let leader = status.leader(of: shard), let view = status.replica(of: shard, on: leader) else { return .noLeader }
         let member: StatusDocument.GroupMember? = view.members?.first { $0.node == node }
         guard own.hasReplica else { return .needsReplica(isWitness: member?.isWitness ?? false) }
         guard let member, member.incarnation == own.incarnation else {
             return .ask(leader: leader)
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }
-        if member.isVoter { return view.isConfigurationPending ?? false ? .comesIntoForce : .votes }
+        if member.isVoter {
+            return view.isConfigurationPending == true || !status.uninformedMembers(view).isEmpty ? .comesIntoForce : .votes
+        }
         return .catchesUp(applied: own.appliedUpTo, of: view.chosenUpTo)
     }
 
@@ -106,6 +109,7 @@ package struct Replacement {
         case .hasForgotten: break
         case .comesIntoForce: progress.report("\(node) gets its vote", of: shard)
         case .noLeader: progress.report("has no leader at the moment", of: shard)
+        case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):
             progress.report("\(node) is a learner, catching up: \(applied) of \(chosen) slots", of: shard)
         case .needsReplica(let isWitness):

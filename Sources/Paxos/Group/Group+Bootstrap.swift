@@ -36,8 +36,10 @@ extension Group {
             case .bootstrapped: chosen.activeMembers
             case .notMember: []
             }
+        let supported: FeatureLevel = settings.supportedLevel
+        let level: FeatureLevel = stage == .ready ? FirstLevels.announced(firstLevel: chosen.firstLevel, supported: supported) : supported
         let message = Introduction(
-            stage: stage, members: members, origin: bootstrap.origin, supportedLevel: settings.supportedLevel,
+            stage: stage, members: members, origin: bootstrap.origin, supportedLevel: level,
             recollection: peers.recollection(of: node), wantsAnswer: wantsAnswer)
         send(.introduction(message), to: node, &output)
     }
@@ -81,7 +83,12 @@ extension Group {
         let first =
             stage == .bootstrapped ? [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: genesis))] : []
         for configuration in first { chosen.add(configuration) }
-        write(membership: bootstrap.membership, configurations: first, now, &output)
+        var firstSettings: [ChosenSettings] = []
+        if stage == .ready, let level = bootstrap.firstLevels.common(to: genesis), level > .first {
+            chosen.firstLevel = min(level, settings.supportedLevel)
+            firstSettings = [ChosenSettings(slot: .none, settings: ReplicatedSettings(level: chosen.firstLevel, alpha: settings.alpha))]
+        }
+        write(membership: bootstrap.membership, configurations: first, settings: firstSettings, now, &output)
         durability.hold(.enter(stage))
     }
 

@@ -1,7 +1,7 @@
 /// Moves leadership without an outage. The leader takes no new commands, and waits until everything is chosen and the target has
 /// acknowledged it. Then it gives up its lease, and asks the target to become a candidate (Ongaro's thesis, §3.10).
 extension Group {
-    /// Leadership moves to a follower with more reach, else to the preferred leader, else away from a full disk.
+    /// Leadership moves to a follower with more reach, else away from a slow disk, else to the preferred leader, else away from a full disk.
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
@@ -12,8 +12,10 @@ extension Group {
         guard now >= current.handoverNotBefore else { return }
         if handOverForReach(now, &output) { return }
         guard current.isReady else { return }
-        if let preferredLeader, let preferred = current.follower(at: preferredLeader), isFit(preferred, now), reachesEnough(preferred) {
-            beginHandover(to: preferredLeader, now, &output)
+        let fit: [Follower] = current.followers.filter { (hasFasterDisk($0) || $0.node == preferredLeader) && isFit($0, now) }
+        let targets: [Follower] = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
+        if let target = targets.first(where: { $0.node == preferredLeader }) ?? targets.max(by: { rank($0) < rank($1) }) {
+            beginHandover(to: target.node, now, &output)
         } else if !hasRoom, let target = current.followers.first(where: { isFit($0, now) }) {
             beginHandover(to: target.node, now, &output)
         }
@@ -26,7 +28,8 @@ extension Group {
     mutating func beginHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
         leadership?.beginHandover(to: target, deadline: now + settings.handoverTimeout)
         output.notices.append(.handsOver(to: target))
-        completeHandover(to: target, now, &output)
+        // A slow disk may not finish the open slots before the deadline. The successor recovers them.
+        if slowSyncTime != nil { release(to: target, now, &output) } else { completeHandover(to: target, now, &output) }
     }
 
     private mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
@@ -65,10 +68,11 @@ extension Group {
         leadership?.followers.filter { isLiveSuccessor($0, now) }.max { rank($0) < rank($1) }?.node
     }
 
-    /// A table that can answer counts most, then reach, then free disk space.
+    /// A table that can answer counts most, then reach, then free disk space, then the speed of the disk.
     private func rank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
         let canAnswer = follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
-        let fitness = (canAnswer ? 4 : 0) + (reachesEnough(follower) ? 2 : 0) + (follower.hasRoom ? 1 : 0)
+        let diskFitness: Int = (follower.hasRoom ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
+        let fitness: Int = (canAnswer ? 8 : 0) + (reachesEnough(follower) ? 4 : 0) + diskFitness
         return (fitness, follower.acknowledged, -Int(follower.node.rawValue))
     }
 

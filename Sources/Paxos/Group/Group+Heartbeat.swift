@@ -2,9 +2,7 @@
 extension Group {
     mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
         guard let current = leadership else { return }
-        if let since = durability.unsyncedSince, now - since > settings.stallLimit(holding: log.byteCount) {
-            return resign(.ledgerStalled(now - since), now, &output)
-        }
+        if let stall = ledgerStall(at: now) { return resign(.ledgerStalled(stall), now, &output) }
         // A successor would be no better while all tables are busy with the same entry.
         if let since = table.busySince, now - since > settings.stallLimit,
             current.followers.contains(where: { canLead($0) && $0.isAhead(of: table.appliedUpTo, for: settings.stallLimit / 2, at: now) })
@@ -86,7 +84,7 @@ extension Group {
         let reply = HeartbeatReply(
             ballot: message.ballot, sentAt: message.sentAt, acknowledgement: durability.acknowledgement, chosenUpTo: chosenUpTo,
             appliedUpTo: appliedUpTo, probe: now, hasRoom: hasRoom, supportedLevel: settings.supportedLevel, reach: UInt8(clamping: reach),
-            isQuiescent: quiescence != nil, storedUpTo: storedUpTo)
+            isQuiescent: quiescence != nil, storedUpTo: storedUpTo, syncTime: reportedSyncTime(at: now))
         send(.heartbeatReply(reply), to: leader, &output)
     }
 

@@ -48,11 +48,16 @@ extension Group {
 
     /// Raises the feature level once every member has said that it supports a higher one.
     mutating func tickLevel(_ now: Instant, _ output: inout Output) {
-        guard leadership?.isStable == true, let target = leadership?.levelSupportedByAll(at: now, settings), target > level,
-            !isChangeUnderWay, proposalRoom > 0
-        else { return }
+        guard let target = nextLevel(now), !isChangeUnderWay, proposalRoom > 0 else { return }
         output.notices.append(.raisesLevel(target))
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
+    }
+
+    /// A higher level that every member supports. The first members have said so at the bootstrap, and need not answer again.
+    func nextLevel(_ now: Instant) -> FeatureLevel? {
+        if level < chosen.firstLevel, chosen.newest?.number == 1 { return chosen.firstLevel }
+        guard leadership?.isStable == true, let supported = leadership?.levelSupportedByAll(at: now, settings) else { return nil }
+        return supported > level ? supported : nil
     }
 
     // MARK: Replacing a member
@@ -61,10 +66,8 @@ extension Group {
         guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
         guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
-        // A group that began with witnesses may have lost a member before it could raise its level.
-        let supported = hasWitnesses ? max(level, .replicatedSettings) : level
-        guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
-        if newcomer.life.incarnation.isWitness, supported < .replicatedSettings { return .refused(.levelIsTooLow) }
+        guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
+        if newcomer.life.incarnation.isWitness, level < .replicatedSettings { return .refused(.levelIsTooLow) }
         // The lost life loses its vote at once. Otherwise no replica could make up for that vote while the learner catches up.
         let next = newest.next(with: Configuration.Member(newcomer.life, isVoter: false))
         // Every quorum has to hold a full replica, both while the newcomer learns and once it votes.

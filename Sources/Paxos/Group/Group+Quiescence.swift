@@ -47,11 +47,12 @@ extension Group {
     private func hasNothingToDo(_ now: Instant) -> Bool {
         guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasRoom,
             leadership.hasSentNoEntries(for: settings.quiescentAfter, at: now), leaseHolds(at: now), !isConfigurationPending,
-            now >= memberRequest?.expiresAt ?? now, leadership.levelSupportedByAll(at: now, settings) ?? level <= level
+            now >= memberRequest?.expiresAt ?? now, nextLevel(now) == nil
         else { return false }
         return leadership.followers.allSatisfy { follower in
             let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
-            let mayTakeOver = canLead(follower) && (follower.node == preferredLeader || follower.reachesMoreSince != nil)
+            let isPreferred: Bool = follower.node == preferredLeader && !hasSlowerDisk(follower)
+            let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || hasFasterDisk(follower))
             return isVoter(follower) && (isSilent(follower, now) || isCurrent && !mayTakeOver)
         }
     }

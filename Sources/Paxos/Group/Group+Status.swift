@@ -26,11 +26,8 @@ extension Group {
     /// The peer that remembers more of this replica than its ledger holds, if any.
     package var olderCopyReporter: NodeID? { bootstrap.membership.reporter }
 
-    /// Whether the group has yet to leave the first level, although all members support a later one: only release 0.1.0 has starts
-    /// without a number. The leader raises the level once all members answer.
-    package var isBeginning: Bool {
-        level == .first && settings.supportedLevel > .first && otherLives.allSatisfy { peers[$0.node]?.boot.hasNumber == true }
-    }
+    /// Whether the newest configuration governs all slots after this one. False before the bootstrap.
+    package func isConfigurationInForce(after slot: Slot) -> Bool { chosen.isNewestInForce(at: slot.next) }
 
     var isVoter: Bool { isBootstrapped && chosen.isVoter(identity.life) }
     var otherLives: [Life] { chosen.activeMembers.compactMap { $0.node == identity.node ? nil : $0.life } }
@@ -44,7 +41,8 @@ extension Group {
         return GroupStatus(
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
             isMember: isMember, isRolledForward: table.isRolledForward, isReadable: isReadable, refusesWrites: refusesWrites,
-            level: isMember ? level : max(level, bootstrap.lowestMemberLevel), chosenUpTo: chosenUpTo, hasOpenProposals: hasOpenProposals,
+            level: isMember ? level : max(level, bootstrap.lowestMemberLevel), firstLevel: chosen.firstLevel,
+            chosenUpTo: chosenUpTo, hasOpenProposals: hasOpenProposals,
             choosesWithOwnWrite: choosesWithOwnWrite, hasApplyBacklog: hasApplyBacklog, proposalRoom: proposalRoom,
             proposalByteRoom: proposalByteRoom, deadline: deadline)
     }

@@ -6,7 +6,7 @@ extension Group {
     /// - Parameter isAcceptance: the entries are not stored as chosen, so the chosen index may wait for a later write.
     mutating func write(
         promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil, configurations: [ChosenConfiguration] = [],
-        peers: [PeerMemory] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
+        settings: [ChosenSettings] = [], peers: [PeerMemory] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
     ) {
         let written = durability.chosenWritten
         let index = written < chosenUpTo && !(isAcceptance && chosenIndexMayLag(now)) ? chosenUpTo : nil
@@ -15,7 +15,7 @@ extension Group {
         let write = LedgerWrite(
             number: durability.issueWrite(chosenUpTo: index, at: now), promise: promise, entries: entries, chosenUpTo: index,
             membership: membership, configurations: configurations,
-            settings: index == nil ? [] : chosen.settings.filter { $0.slot > written },
+            settings: index == nil ? settings : settings + chosen.settings.filter { $0.slot > written },
             peers: peers)
         if output.write == nil { output.write = write } else { output.write?.merge(write) }
     }
@@ -42,6 +42,7 @@ extension Group {
 
     mutating func persisted(_ receipt: SyncReceipt, _ now: Instant, _ output: inout Output) {
         if let index = receipt.chosenUpTo, hasWitnesses { durability.chosenIndexSynced(upTo: index) }
+        if let time = receipt.syncTime { record(syncTime: time, now, &output) }
         var accepted: DurableClaim?
         for durable in durability.release(receipt, at: now) {
             durability.advance(by: durable, acceptingAt: acceptor.ballot)

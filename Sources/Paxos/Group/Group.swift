@@ -18,6 +18,7 @@ package struct Group: Hashable, Sendable {
     var acceptor: Acceptor
     var chosen: ChosenPrefix
     var durability: Durability
+    var disk = DiskHealth()
     var table: ApplyProgress
     var catchUp = CatchUp()
     /// The last `Heartbeat.storedByAll`.
@@ -72,7 +73,8 @@ package struct Group: Hashable, Sendable {
         durability = Durability(state: state, hasWitnesses: chosen.hasWitnesses, at: now)
         table = ApplyProgress(appliedUpTo: rolledUpTo ?? appliedUpTo, rollingForwardTo: appliedUpTo)
         bootstrap = Bootstrap(
-            identity: identity, origin: state.origin, membership: state.membership, firstMembers: firstMembers, otherNodes: otherNodes)
+            identity: identity, origin: state.origin, membership: state.membership, firstMembers: firstMembers, otherNodes: otherNodes,
+            supportedLevel: settings.supportedLevel)
         let members = chosen.open.flatMap(\.configuration.members).map(\.node) + (bootstrap.stage == .bootstrapped ? [] : firstMembers)
         peers = Peers(of: identity.node, nodes: members, remembering: state.peers)
         let aloneSince = min(aloneSince ?? now, now)
@@ -114,6 +116,8 @@ package struct Group: Hashable, Sendable {
         }
         // Any message may reveal that this replica is an older copy.
         if !isBootstrapped { wake() }
+        // Only a leader that is awake notices that its ledger stalls.
+        if leadership != nil, output.write != nil { wake() }
         handOut(now, &output)
         requestSnapshot(now, &output)
         output.status = status
@@ -160,6 +164,7 @@ package struct Group: Hashable, Sendable {
         }
         tickFetch(now, &output)
         tickChosenIndex(now, &output)
+        tickDiskProbe(now, &output)
         tickHandshake(now, &output)
         tickMembershipCheck(now, &output)
         tickAnnouncement(now, &output)
@@ -169,7 +174,7 @@ package struct Group: Hashable, Sendable {
     package var deadline: Instant {
         guard isBootstrapped else { return nextIntroduction }
         let ofRole = quiescenceEndsAt ?? leadership?.deadline ?? candidacy?.deadline ?? electionDueAt
-        let ofLog = min(catchUp.fetchDeadline, catchUp.snapshotDeadline(settings), chosenIndexDueAt)
+        let ofLog = min(catchUp.fetchDeadline, catchUp.snapshotDeadline(settings), chosenIndexDueAt, diskProbeDueAt)
         return min(min(ofRole, ofLog), min(handshakeDueAt, membershipCheckDueAt, announcementDueAt))
     }
 }

@@ -16,6 +16,8 @@ package struct GroupStatus: Hashable, Sendable {
     package internal(set) var refusesWrites = false
     /// The group's level. A non-member may not know it, and reports what the members' programs support.
     package internal(set) var level = FeatureLevel.first
+    /// The level that all first members support. The first leader puts it into the log.
+    package internal(set) var firstLevel: FeatureLevel = .first
     package internal(set) var chosenUpTo = Slot.none
     /// Whether this leader has proposed something that is not known to be chosen.
     package internal(set) var hasOpenProposals = false

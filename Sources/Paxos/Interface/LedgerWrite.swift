@@ -64,9 +64,14 @@ package struct Membership: Hashable, Sendable {
 package struct SyncReceipt: Hashable, Sendable {
     package let upTo: UInt64
     /// The chosen index that the write has carried.
-    let chosenUpTo: Slot?
+    package let chosenUpTo: Slot?
+    /// How long the commit took, for each 256 KiB of a long one. Nil if the write may have needed no sync.
+    let syncTime: TimeSpan?
 
-    package init(committed write: LedgerWrite) {
+    package init(committed write: LedgerWrite, within time: TimeSpan = .zero) {
+        let hasSynced: Bool = write.promise != nil || write.chosenUpTo != nil || !write.entries.isEmpty
+        let byteCount: Int = write.entries.reduce(0) { $0 + $1.entry.byteCount }
+        syncTime = hasSynced ? time / Int64(1 + byteCount / (256 << 10)) : nil
         upTo = write.number
         chosenUpTo = write.chosenUpTo
     }

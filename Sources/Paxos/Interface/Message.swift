@@ -102,6 +102,7 @@ package struct Introduction: Hashable, Sendable {
     /// Only members with the same origin bootstrap together.
     package let origin: Origin
     /// The highest level that the sender's program supports. A group adds no replica that can't apply its log.
+    /// A ready sender says what `FirstLevels.announced` returns.
     package let supportedLevel: FeatureLevel
     /// Nil from release 0.1.0, and on a link that speaks the wire version of that release.
     package let recollection: Recollection?
@@ -291,10 +292,13 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let isQuiescent: Bool
     /// The sender will not fetch slots up to here, even after a crash. Nil in a group without witnesses.
     package let storedUpTo: Slot?
+    /// How long the sender's ledger takes for a sync. Nil before version 5 of the wire protocol.
+    package let syncTime: TimeSpan?
 
     package init(
         ballot: Ballot, sentAt: Instant, acknowledgement: Acknowledgement, chosenUpTo: Slot, appliedUpTo: Slot, probe: Instant,
-        hasRoom: Bool = true, supportedLevel: FeatureLevel = .first, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil
+        hasRoom: Bool = true, supportedLevel: FeatureLevel = .first, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil,
+        syncTime: TimeSpan? = nil
     ) {
         self.ballot = ballot
         self.sentAt = sentAt
@@ -307,6 +311,7 @@ package struct HeartbeatReply: Hashable, Sendable {
         self.reach = reach
         self.isQuiescent = isQuiescent
         self.storedUpTo = storedUpTo
+        self.syncTime = syncTime
     }
 }
 

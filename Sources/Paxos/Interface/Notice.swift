@@ -10,6 +10,8 @@ package enum Notice: Hashable, Sendable {
     case handsOver(to: NodeID)
     /// A peer has streams with this many voters, itself included, and this leader with fewer.
     case reachesMore(NodeID, Int, than: Int)
+    /// The disk has become slow, or has recovered (nil).
+    case diskChanged(slowSyncTime: TimeSpan?)
     case replacement(of: NodeID, ReplacementAnswer)
     /// The answer to `Input.membersWanted`. Nil if the change is in progress, or is done.
     case membersWanted([NodeID], ReplacementRefusal?)

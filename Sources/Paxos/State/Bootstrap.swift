@@ -24,6 +24,8 @@ struct Bootstrap: Hashable, Sendable {
     private var otherNodes: [NodeID]
     /// The first members whose incarnations are known so far, ascending by node.
     private(set) var known: [Configuration.Member]
+    private let supportedLevel: FeatureLevel
+    private(set) var firstLevels: FirstLevels
     /// The nodes that have stored the same first members.
     private var confirmed: [NodeID] = []
     /// The nodes that the last `waitingFor` notice named.
@@ -38,8 +40,13 @@ struct Bootstrap: Hashable, Sendable {
     /// A member has said that the group's configuration does not include this node.
     var isExcluded = false
 
-    init(identity: ReplicaIdentity, origin: Origin, membership: Membership, firstMembers: [NodeID], otherNodes: [NodeID]) {
+    init(
+        identity: ReplicaIdentity, origin: Origin, membership: Membership, firstMembers: [NodeID], otherNodes: [NodeID],
+        supportedLevel: FeatureLevel
+    ) {
         self.identity = identity
+        self.supportedLevel = supportedLevel
+        firstLevels = FirstLevels(own: identity.life, supporting: supportedLevel)
         self.origin = origin
         self.membership = membership
         self.firstMembers = firstMembers.sorted()
@@ -69,7 +76,11 @@ struct Bootstrap: Hashable, Sendable {
         // A ready replica has stored its first members, and counts their confirmations.
         let first = stage == .ready ? self.firstMembers : firstMembers.sorted()
         let restarts = stage == .bootstrapping && first != self.firstMembers
-        if restarts { self = Bootstrap(identity: identity, origin: origin, membership: membership, firstMembers: first, otherNodes: []) }
+        if restarts {
+            self = Bootstrap(
+                identity: identity, origin: origin, membership: membership, firstMembers: first, otherNodes: [],
+                supportedLevel: supportedLevel)
+        }
         self.firstMembers = first
         self.otherNodes = (firstMembers + otherNodes).filter { $0 != identity.node && !first.contains($0) }
         return restarts
@@ -79,6 +90,7 @@ struct Bootstrap: Hashable, Sendable {
     mutating func nextStage(isStagePending: Bool, _ output: inout Output) -> (stage: Stage, genesis: [Configuration.Member])? {
         if stage == .ready, !isStagePending, confirmed.count == firstMembers.count - 1 { return (.bootstrapped, membership.genesis) }
         guard stage == .bootstrapping, known.map(\.node) == firstMembers, isFirstGroup else { return nil }
+        guard firstLevels.common(to: known) != nil else { return nil }
         // Directories that were made under different cluster files may be mostly witnesses.
         guard known.hasWitnessQuorum else { return (.ready, known) }
         if !hasReportedWitnesses { output.notices.append(.tooManyWitnesses) }
@@ -87,7 +99,7 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     mutating func reportMissing(_ output: inout Output) {
-        let heard = stage == .ready ? confirmed : known.map(\.node) + withoutReplica
+        let heard = stage == .ready ? confirmed : firstLevels.nodes + withoutReplica
         let awaited = (firstPeers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
         if awaited != missing, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
         missing = awaited
@@ -129,11 +141,13 @@ struct Bootstrap: Hashable, Sendable {
             return stage == .ready ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.knowsNothing(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
+            firstLevels.learn(from: message, of: sender)
             known = (known.filter { $0.node != sender.node } + [Configuration.Member(sender.life)]).sorted { $0.node < $1.node }
             return .advance
         case (.bootstrapping, .ready):
             guard own?.life == identity.life else { return .leave(.reported(by: sender.node, naming: own)) }
-            if isFirstGroup { return .enter(.ready, genesis: message.members) }
+            firstLevels.learn(from: message, of: sender)
+            if isFirstGroup, firstLevels.common(to: message.members) != nil { return .enter(.ready, genesis: message.members) }
         case (.ready, .ready):
             guard message.members == membership.genesis else { return nil }
             _ = confirmed.appendIfAbsent(sender.node)

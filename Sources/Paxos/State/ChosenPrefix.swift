@@ -11,13 +11,16 @@ struct ChosenPrefix: Hashable, Sendable {
     /// Ascending by slot. The last ones are in force.
     private(set) var settings: [ChosenSettings]
     private(set) var alpha: Int
+    /// The level that all first members support. The ledger keeps it as settings at slot 0. It holds only once the log has it.
+    var firstLevel: FeatureLevel
     private let supportedLevel: FeatureLevel
 
     init(state: LedgerState, defaults: Settings) {
         upTo = state.chosenUpTo
         stamp = state.stampAtChosen
         configurations = state.configurations
-        settings = state.settings
+        settings = state.settings.filter { $0.slot > .none }
+        firstLevel = state.settings.first { $0.slot == .none }?.settings.level ?? .first
         alpha = state.settings.last?.settings.alpha ?? defaults.alpha
         supportedLevel = defaults.supportedLevel
     }
@@ -54,6 +57,8 @@ struct ChosenPrefix: Hashable, Sendable {
         let next = index(governing: slot) + 1
         return next < configurations.count ? firstSlot(governedBy: configurations[next]).previous : nil
     }
+
+    func isNewestInForce(at slot: Slot) -> Bool { configurations.last.map { firstSlot(governedBy: $0) <= slot } ?? false }
 
     func configurations(above slot: Slot) -> ArraySlice<ChosenConfiguration> { configurations.drop { $0.slot <= slot } }
 

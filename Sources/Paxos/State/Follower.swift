@@ -11,6 +11,8 @@ struct Follower: Hashable, Sendable {
     private(set) var appliedUpTo = Slot.none
     private(set) var storedUpTo = Slot.none
     private(set) var hasRoom = true
+    /// The last `HeartbeatReply.syncTime`. Nil if the follower never reported one.
+    private(set) var syncTime: TimeSpan?
     private(set) var supportedLevel = FeatureLevel.first
     /// The last `HeartbeatReply.reach`. 0 if the follower never reported one.
     private(set) var reach = 0
@@ -63,6 +65,7 @@ struct Follower: Hashable, Sendable {
         supportedLevel = reply.supportedLevel
         // Version 3 of the wire protocol does not carry the reach. The last known one stays valid.
         if reply.reach > 0 { reach = Int(reply.reach) }
+        syncTime = reply.syncTime ?? syncTime
         // A reboot of the follower's machine resets its clock, so probes of two boots are not comparable.
         if probeBoot != boot {
             probe = nil

@@ -180,7 +180,8 @@ final class FaultSchedule {
             later(100...3_000) { node.life?.endReading() }
         case .slowLedger:
             node.ledgerDelay = simulation.faultRandom.pick([5_000...40_000, 50_000...400_000, 900_000...1_400_000])
-            later(100...1_500) { node.ledgerDelay = SimulatedNode.usualLedgerDelay }
+            // Leadership leaves a disk that does not stall only after some seconds.
+            later(node.ledgerDelay.contains(100_000) ? 100...5_000 : 100...1_500) { node.ledgerDelay = SimulatedNode.usualLedgerDelay }
         default:
             node.tableDelay = 5_000...100_000
             later(100...1_500) { node.tableDelay = SimulatedNode.usualTableDelay }

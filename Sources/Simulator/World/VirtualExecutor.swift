@@ -16,6 +16,8 @@ final class VirtualExecutor: StorageExecutor {
     let isIdle = Atomic(false)
     /// Work has been done on the event loop, and its thread has not looked at the results yet.
     let hasRunAtOnce = Atomic(false)
+    /// The virtual time that the current piece of work takes.
+    let latency: Mutex<TimeSpan> = Mutex(.zero)
 
     func enqueue(_ body: @escaping @Sendable () -> Void) { work.withLock { $0.append(Work(delay: nil, body: body)) } }
 
@@ -27,6 +29,11 @@ final class VirtualExecutor: StorageExecutor {
         guard isIdle.load(ordering: .relaxed), work.withLock({ $0.allSatisfy { $0.delay != nil } }), body() else { return false }
         hasRunAtOnce.store(true, ordering: .relaxed)
         return true
+    }
+
+    func measure(_ body: () -> Void) -> TimeSpan {
+        body()
+        return latency.withLock { $0 }
     }
 
     func take() -> [Work] {
@@ -87,7 +94,9 @@ final class VirtualThread {
         executor.isIdle.store(!isOver && queue.isEmpty && life.simulation.limits.runsBriefWork, ordering: .relaxed)
         guard !isBusy, !queue.isEmpty, !isOver else { return }
         isBusy = true
-        life.simulation.after(latency()) { [weak self] in
+        let time: TimeSpan = latency()
+        executor.latency.withLock { $0 = time }
+        life.simulation.after(time) { [weak self] in
             guard let self, !isOver else { return }
             let body = queue.removeFirst()
             // A slice keeps the work that it has dropped alive.

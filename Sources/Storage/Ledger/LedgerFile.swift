@@ -139,6 +139,11 @@ struct LedgerFile: ~Copyable {
             if write.membership != nil || record != GroupRecord() {
                 next.membersChecksum = try Members.checksum(file.connection) ?? next.membersChecksum
             }
+            if write.promise != nil, next == file.acceptor {
+                // A repeated promise probes the disk. SQLite would not sync for a row that is replaced by the same bytes.
+                try file.connection.execute("DELETE FROM acceptor")
+                try next.write(with: file.writeAcceptor)
+            }
             let deletes = file.compaction.isLowOnSpace
             if deletes { try file.deleteDead(&segmentMap, next, alongside: write.entries) }
             try file.finish(transaction, next, segmentMap)

@@ -1,5 +1,4 @@
 import DequeModule
-import Dispatch
 package import Measurements
 package import Paxos
 package import Replica
@@ -149,12 +148,10 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     private func isDone(_ write: LedgerWrite) -> Bool {
-        let start = DispatchTime.now()
-        guard let obstacle = file.perform({ (file) throws(StorageError) in try file.commit(write) }) else { return true }
-        if obstacle == nil {
-            let end = DispatchTime.now()
-            times.withLock { $0.add(nanoseconds: Int64(end.uptimeNanoseconds - start.uptimeNanoseconds)) }
-        }
+        var result: StorageObstacle??
+        let time: TimeSpan = executor.measure { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
+        guard let obstacle = result else { return true }
+        if obstacle == nil { times.withLock { $0.add(nanoseconds: time.nanoseconds) } }
         if let obstacle {
             hasMet(obstacle)
             // The store may just have deleted the reserve, which frees space.
@@ -163,7 +160,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             }
         }
         noteCommit()
-        handlers.completed(.ledgerCommitted(SyncReceipt(committed: write)))
+        handlers.completed(.ledgerCommitted(SyncReceipt(committed: write, within: time)))
         // The checkpoint comes after the answer, so that the replica continues while pages are copied.
         _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }
         return true

@@ -14,6 +14,7 @@ struct Disk {
     private(set) var chosenUpTo = Slot.none
     private var membership = Membership(stage: .bootstrapping, genesis: [])
     private var configurations: [ChosenConfiguration] = []
+    private var settings: [ChosenSettings] = []
     /// A write that was handed over but is not synced yet.
     var underWay: LedgerWrite?
 
@@ -35,6 +36,7 @@ struct Disk {
         chosenUpTo = write.chosenUpTo ?? chosenUpTo
         membership = write.membership ?? membership
         configurations += write.configurations
+        settings += write.settings
     }
 
     mutating func checkpointTable() { checkpoint = table }
@@ -59,7 +61,8 @@ struct Disk {
         }
         return LedgerState(
             identity: ReplicaIdentity(node: node, incarnation: incarnation, boot: boot), promise: promise, recordedChosenUpTo: chosenUpTo,
-            appliedUpTo: table.appliedUpTo, membership: membership, configurations: configurations, rows: above, compactedUpTo: .none,
+            appliedUpTo: table.appliedUpTo, membership: membership, configurations: configurations, settings: settings, rows: above,
+            compactedUpTo: .none,
             stamp: rows[chosenUpTo.rawValue]?.stamp ?? .zero)
     }
 }

@@ -1,0 +1,35 @@
+import Commands
+import Paxos
+import Replica
+import ShardState
+import Sharding
+
+extension KeyRoutes {
+    /// Sends a read along each route that may lead to one of these shards. `completion` gets those of the shards whose routes gave no answer in time.
+    func probe(_ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void) {
+        let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.holders) }
+        var unanswered: Set<Int> = Set(probed.indices)
+        var isFinished: Bool = false
+        func finish() {
+            guard !isFinished else { return }
+            isFinished = true
+            completion(doubted.intersection(unanswered.flatMap { probed[$0].holders }))
+        }
+        gather(probed.count) { index, done in
+            read(along: probed[index]) { reply in
+                if case .outcome = reply, reply != .keysElsewhere { unanswered.remove(index) }
+                done(reply)
+            }
+        } then: { _ in
+            finish()
+        }
+        if !isFinished { clock.later(timeout, finish) }
+    }
+
+    private func read(along route: Route, completion: @escaping (ServiceReply) -> Void) {
+        if let arriving = route.arriving, !arriving.hasArrived { return arriving.locate(completion: completion) }
+        guard let owner = route.holders.last else { return completion(.keysElsewhere) }
+        // A read without keys waits for no lock.
+        known(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
+    }
+}
