@@ -37,7 +37,7 @@ extension ClusterTests {
             cluster.expect(hasWrite, "dc3 stays behind")
             cluster.kill(Array(cluster.nodes.prefix(2)))
             cluster.expect(Deadline(30).wait { cluster.status(last)?.shards.allSatisfy { $0.leader == nil } ?? false }, "a leader")
-            let saved = try cluster.decree(["backup", "--out", cluster.directory + "/backup"] + endpoint)
+            let saved = try cluster.decree(["backup", "--without-majority", "--out", cluster.directory + "/backup"] + endpoint)
             cluster.expect(saved.contains("may lack the last acknowledged writes"), saved)
             let recover = ["recover", "--lost", "dc1,dc2"] + endpoint
             cluster.expect(try cluster.decree(recover, endsWith: 78).contains("start it with this release first"), "no way out")

@@ -40,7 +40,8 @@ package struct MajorityRecovery {
         if let other = knowing.first(where: { $0 != survivor.node }) {
             throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
         }
-        guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue else {
+        // The node does the work itself, and release 0.3.0 leaves out the replicas that joined their groups later.
+        guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.fourth.rawValue else {
             throw .configuration("\(survivor.node) runs decree \(survivor.version), which can't recover: start it with this release first")
         }
         // Whether these have keys shows only in the tables.

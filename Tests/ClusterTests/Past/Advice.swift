@@ -27,13 +27,10 @@ struct Advice {
 
     private func startAgain(_ node: Int, as advice: String) throws {
         deployment.note(advice)
-        guard advice.contains("--join"), deployment.options[node] == nil else {
+        guard advice.contains("--join") else {
             throw HarnessFailure(description: "\(deployment.name(node)) has ended without advice that helps: \(advice)")
         }
         if advice.contains(/[Mm]ove .* (away|aside)|(empty|new) directory/) { try deployment.takeDisk(of: node) }
-        deployment.options[node] = ["--join", "\(deployment.cluster.nodes[deployment.up[0]].client)"]
-        try deployment.start(node)
-        // The advice is for one start.
-        deployment.options[node] = nil
+        try deployment.start(node, options: ["--join", "\(deployment.cluster.nodes[deployment.up[0]].client)"])
     }
 }

@@ -13,8 +13,6 @@ final class Deployment {
     var oldProgram: String?
     /// The nodes that should run and serve. Clients go only to these.
     var up: [Int] = [] { didSet { journal.use(up.map { cluster.nodes[$0].client }) } }
-    /// The options that the program has advised for a node's starts.
-    var options: [Int: [String]] = [:]
     private var relays: [DelayRelay] = []
     private var pathCount = 0
 
@@ -66,9 +64,9 @@ final class Deployment {
     }
 
     /// Returns once the node answers or has ended.
-    func start(_ node: Int) throws {
+    func start(_ node: Int, options: [String] = []) throws {
         cluster.use(oldProgram, for: cluster.nodes[node])
-        let command = cluster.command(cluster.nodes[node], configuration: file(of: node)) + options[node, default: []]
+        let command = cluster.command(cluster.nodes[node], configuration: file(of: node)) + options
         try cluster.start(cluster.nodes[node], with: Self.withPassword + command)
         try wait("\(name(node)) does not start") { hasEnded(node) || ask(node, "PING") != nil }
     }
@@ -76,7 +74,6 @@ final class Deployment {
     /// Starts nodes with the operator's present file.
     func install(_ nodes: [Int]) throws {
         for node in nodes {
-            options[node] = nil
             try writeFile(to: file(of: node))
             try start(node)
         }
