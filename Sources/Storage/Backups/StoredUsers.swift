@@ -5,9 +5,9 @@ package enum StoredUsers {
     /// The key in the map's table.
     package static let key: String = "users"
 
-    /// `path` is the table of a replica of the map, or its snapshot. Releases without the view had no such users.
+    /// `path` is the table of a replica of the map, or its snapshot.
     package static func text(inMap path: String) throws(StorageError) -> String? {
-        try text(path, "strings", "SELECT value FROM strings WHERE key = '\(key)'")
+        try text(path, "key_values", "SELECT value FROM key_values WHERE key = CAST('\(key)' AS BLOB)")
     }
 
     package static func text(inBackup path: String) throws(StorageError) -> String? {
