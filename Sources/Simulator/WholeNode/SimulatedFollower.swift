@@ -94,7 +94,7 @@ struct SimulatedFollower {
         try shortenLogs(medium.fileSystem)
         guard let held = try GenerationCopy(written, in: Self.directory, medium: medium).manifest else { return }
         guard let applied = appliedBy[held.until] else {
-            return try program.fail("instants: a copy reaches \(held.until), and no round did")
+            try program.fail("instants: a copy reaches \(held.until), and no round did")
         }
         try check(held, of: known, at: .end, chosenBefore: needed(applied), medium)
         if held.until < written.until { simulation.count("copy of a follower restored") }
