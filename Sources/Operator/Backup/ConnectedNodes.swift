@@ -98,7 +98,8 @@ final class ConnectedNodes: BackupSource {
             if kept == nil { try identity?.check(client, seconds: min(seconds, 10)) }
             try client.request(["DECREE"] + words, timeoutSeconds: min(seconds, 30))
             let result: Result<Reply, QueryError> = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
-            if case .failure(let error) = result, !error.isAnswer { throw error }
+            // A connection from before the cluster got its password has not logged in.
+            if case .failure(let error) = result, !error.isAnswer || error.description.hasPrefix("NOAUTH") { throw error }
             idle[node, default: []].append(client)
             return result
         } catch let error as QueryError {
