@@ -36,6 +36,32 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"), arguments: [0, 5])
+    func aFollowerNoticesSlotsThatAreUsedAgain(followedWrites: Int) async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            let (data, files) = (cluster.data(of: cluster.nodes[0]), FileManager.default)
+            try cluster.startAll()
+            cluster.insist("SET", "key", "early")
+            cluster.kill(cluster.nodes)
+            try files.copyItem(atPath: data, toPath: data + ".older")
+            try cluster.startAll()
+            cluster.insist("SET", "lost", "lost")
+            let follower = try cluster.startFollower()
+            for _ in 0..<followedWrites { cluster.insist("SET", "lost", "lost") }
+            cluster.awaitFollower()
+            _ = follower.killAndWait()
+            cluster.kill(cluster.nodes)
+            try files.removeItem(atPath: data)
+            try files.moveItem(atPath: data + ".older", toPath: data)
+            try cluster.startAll()
+            for _ in 0..<50 { cluster.insist("SET", "key", "late") }
+            _ = try cluster.startFollower().killAndWait()
+            try cluster.succeed("restore", "--from", cluster.followed, "--out", data + ".new")
+            let values = try cluster.succeed("sql", data + ".new", "SELECT value FROM strings")
+            cluster.expect(values == "late\n", "the backup mixes two histories: \(values)")
+        }
+    }
+
     /// Each file in turn is from before a split, and all others from after it.
     @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
     func aCopyOfARunningFollowerRestoresTheInstantThatItNames() async throws {

@@ -7,6 +7,8 @@ package protocol BackupSource {
     var milliseconds: Int64 { get }
     /// Since 1970.
     var wallMilliseconds: UInt64 { get }
+    /// Grows with each new connection of `ask`. A node may have got other files in between.
+    var connectionCount: Int { get }
 
     func status() throws -> ClusterStatus
     /// Sends `DECREE` with `words`. While the answer takes long, it calls `meanwhile` about once a second, which may ask too.

@@ -21,6 +21,7 @@ final class ConnectedNodes: BackupSource {
     private var silentAt: [String: Int64] = [:]
     /// Connections on which no answer is due.
     private var idle: [String: [NodeClient]] = [:]
+    private(set) var connectionCount: Int = 0
 
     /// The nodes of the last status, for when the endpoint fails.
     private var others: [String] = []
@@ -95,7 +96,10 @@ final class ConnectedNodes: BackupSource {
         let (kept, began): (NodeClient?, Int64) = (idle[node]?.popLast(), milliseconds)
         do {
             let client: NodeClient = try kept ?? NodeClient(Address(client: node), access, replyBytesMax: Self.replyBytesMax)
-            if kept == nil { try identity?.check(client, seconds: min(seconds, 10)) }
+            if kept == nil {
+                try identity?.check(client, seconds: min(seconds, 10))
+                connectionCount += 1
+            }
             try client.request(["DECREE"] + words, timeoutSeconds: min(seconds, 30))
             let result: Result<Reply, QueryError> = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
             // A connection from before the cluster got its password has not logged in.

@@ -1,6 +1,8 @@
 import ClusterFile
 import Paxos
 import RESP
+import Replica
+import Rows
 import Storage
 
 /// Fetches the chosen entries of one shard into a `BackupLog`. All replicas have the same ones, so any of them may continue.
@@ -28,7 +30,18 @@ final class LogDownload {
     }
 
     /// Whether a node has said that its log is compacted beyond what this one needs next.
-    var isCompacted: Bool { reasons.values.contains { $0.contains("does not have slot \(log.last.next) ") } }
+    var isCompacted: Bool { hasCompacted(through: log.last.next) }
+
+    func hasCompacted(through slot: Slot) -> Bool { reasons.values.contains { $0.contains("does not have slot \(slot) ") } }
+
+    /// Nil if no node gives it.
+    func chosenEntry(at slot: Slot) throws -> Entry? {
+        for node in nodes {
+            guard case .bulk(let bytes)? = try ask(node, ["READ", shard, String(slot.rawValue)]) else { continue }
+            if let row = try? LogPage(bytes: bytes).entries.first, row.slot == slot { return row.entry }
+        }
+        return nil
+    }
 
     /// Fetches what one node has now. If no node answers, a later call catches up.
     func keepUp() throws {

@@ -36,6 +36,8 @@ package final class LogFollower {
     private let medium: StorageMedium
     private let describe: Describe
     private var logs: [String: LogDownload] = [:]
+    /// The source's `connectionCount` at which the nodes last had the same log as this generation, by shard.
+    private var comparedAt: [String: Int] = [:]
 
     /// Continues `manifest`, or begins a generation in an empty directory.
     package init(
@@ -126,10 +128,12 @@ package final class LogFollower {
         for shard in manifest.shards where status.geneses(of: shard.name).contains(where: { $0 != shard.genesis ?? $0 }) {
             return .broken("\(shard.name) has been restored or recovered")
         }
-        if let shard = written?.shards.first(where: { status.hasLost(slot: $0.end, of: $0.name) }) {
+        for shard in written?.shards ?? [] {
+            guard let isLost = try hasLostEnd(of: shard) else { return .waiting("no node gives slot \(shard.end) of \(shard.name)") }
+            guard isLost else { continue }
             written?.isAbandoned = true
             try written?.write(in: directory, medium.fileSystem)
-            return .broken("\(shard.name) runs from older files, without slot \(shard.end)")
+            return .broken("\(shard.name) runs from older files, without the entry that it had at slot \(shard.end)")
         }
         let followed: [String] = manifest.shards.map(\.name)
         guard let cluster = try describe(status, followed) else { return .waiting("no node gives the cluster file") }
@@ -156,6 +160,25 @@ package final class LogFollower {
         if let obstacle, obstacle != reported { source.report(obstacle) }
         reported = obstacle
         return progress
+    }
+
+    /// Nodes with older files choose other entries for the same slots. Nil if new entries can't count until that is known.
+    private func hasLostEnd(of shard: FollowManifest.Shard) throws -> Bool? {
+        if status.hasLost(slot: shard.end, of: shard.name) { return true }
+        let (end, connectionCount): (Slot, Int) = (Slot(shard.end), source.connectionCount)
+        guard shard.end > 0, comparedAt[shard.name] != connectionCount, status.shardNames.contains(shard.name),
+            let download = logs[shard.name]
+        else { return false }
+        if let chosen = try download.chosenEntry(at: end) {
+            // A file that can't be read is found by `damage`.
+            if let own = try? download.log.entry(at: end), own != chosen { return true }
+            let table: BackupTable = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), medium: medium)
+            if shard.end == shard.slot, let stamp = try? table.position().stamp, stamp != chosen.stamp { return true }
+        } else if !download.hasCompacted(through: end) {
+            return download.log.last > end ? nil : false
+        }
+        comparedAt[shard.name] = connectionCount
+        return false
     }
 
     private func save() throws {

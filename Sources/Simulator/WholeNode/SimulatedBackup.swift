@@ -58,6 +58,7 @@ struct SimulatedBackup: BackupSource {
 
     // MARK: BackupSource
 
+    var connectionCount: Int { 0 }
     var milliseconds: Int64 { program.now.nanoseconds / 1_000_000 }
     var wallMilliseconds: UInt64 { UInt64(SimulatedNode.firstWallMilliseconds + milliseconds) }
 
