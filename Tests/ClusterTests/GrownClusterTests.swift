@@ -78,6 +78,27 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func aGrownClustersFollowerComesBackFromASecondCluster() async throws {
+        try await withCluster { cluster in
+            try cluster.startAlone()
+            try cluster.grow()
+            let follower = try cluster.startFollower()
+            defer { _ = follower.killAndWait() }
+            cluster.kill(cluster.nodes)
+            let data = cluster.directory + "/second"
+            let serve = ["serve", "--config", cluster.firstFile, "--node", "dc1", "--data", data]
+            let second = try ChildProcess([DecreeExecutable.path] + serve, standardError: data + ".log")
+            cluster.awaitFollower()
+            _ = second.killAndWait()
+            for node in cluster.nodes.dropFirst() { try cluster.start(node) }
+            cluster.insist("SET", "a", "grown", at: 1)
+            cluster.awaitFollower()
+            let saved = try cluster.restore([cluster.followed], as: "saved", [])
+            cluster.expect(saved.value == "grown\n", "\(saved)")
+        }
+    }
+
     @Test(.timeLimit(.minutes(4))) func aGrownClustersNodesDoNotEndANodeThatWasRestoredAlone() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()

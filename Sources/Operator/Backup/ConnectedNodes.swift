@@ -25,15 +25,15 @@ final class ConnectedNodes: BackupSource {
 
     /// The nodes of the last status, for when the endpoint fails.
     private var others: [String] = []
-    /// The addresses at which the cluster has been found. A restored cluster is followed only from these.
-    private var confirmed: Set<String>
+    /// The addresses at which the cluster has been found, and as what. A restored cluster is followed only from these and the endpoint.
+    private var confirmed: [String: ClusterIdentity] = [:]
     /// The cluster of the last status. Each new connection has to lead there.
     private var identity: ClusterIdentity?
 
     /// How far the nodes' clocks are ahead of this machine's.
     private var clockOffset: Int64 = 0
 
-    init(_ access: NodeAccess) { (self.access, endpoint, confirmed) = (access, access.endpoint, [access.endpoint]) }
+    init(_ access: NodeAccess) { (self.access, endpoint) = (access, access.endpoint) }
 
     var milliseconds: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
 
@@ -59,12 +59,16 @@ final class ConnectedNodes: BackupSource {
             for node in [endpoint] + others.filter({ $0 != endpoint }) where found == nil && node != access.endpoint {
                 found = (try? gather(from: node)).map { (node, $0) }
             }
+            // The last status may have been that of a second cluster, which has ended since.
+            for node in confirmed.keys.sorted() where found == nil && node != endpoint && !others.contains(node) {
+                if let former = try? gather(from: node), confirmed[node]?.fits(ClusterIdentity(former)) == true { found = (node, former) }
+            }
             guard let found else { throw error }
             (access, status) = (access.at(found.node), found.status)
         }
         try status.withMap.requireOneHistory()
         identity = ClusterIdentity(status)
-        confirmed.formUnion(status.nodes.filter { $0.status != nil }.map(\.client))
+        for node in status.nodes where node.status != nil { confirmed[node.client] = identity }
         takeClocks(of: status, asked: asked)
         others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
         return status
@@ -73,7 +77,7 @@ final class ConnectedNodes: BackupSource {
     private func gather(from node: String) throws(ExitFailure) -> ClusterStatus {
         let status: ClusterStatus = try ClusterStatus.gather(from: access.at(node))
         guard let identity else { return status }
-        guard identity.name == status.cluster, confirmed.contains(node) || identity.fits(ClusterIdentity(status)) else {
+        guard identity.name == status.cluster, node == endpoint || confirmed[node] != nil || identity.fits(ClusterIdentity(status)) else {
             throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")
         }
         return status
