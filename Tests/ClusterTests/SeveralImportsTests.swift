@@ -14,18 +14,31 @@ private struct TwoSources: Sendable {
         cluster.waitUntilServing(seconds: 60)
         _ = try ask("FLUSHALL")
         var bus = ""
-        for index in 0..<2 {
-            let folder = cluster.directory + "/redis\(index)"
-            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
-            bus = "\(FreePorts.pick(1)[0])"
-            let options = areCluster ? ["--cluster-enabled", "yes", "--cluster-port", bus] : []
-            servers.append(try RedisServer(in: folder, options: options + ["--repl-diskless-sync-delay", "0"]))
-        }
+        for _ in 0..<2 { bus = try addServer(isInCluster: areCluster) }
         guard areCluster else { return }
         try send(0, "CLUSTER", "ADDSLOTSRANGE", "0", "8191")
         try send(1, "CLUSTER", "ADDSLOTSRANGE", "8192", "16383")
         try send(0, "CLUSTER", "MEET", "127.0.0.1", "\(servers[1].address.port)", bus)
         for index in 0..<2 { wait("no Redis Cluster") { try send(index, "CLUSTER", "INFO").text?.contains("cluster_state:ok") == true } }
+    }
+
+    /// Returns the port of its cluster bus.
+    private mutating func addServer(isInCluster: Bool) throws -> String {
+        let folder = cluster.directory + "/redis\(servers.count)"
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
+        let bus = "\(FreePorts.pick(1)[0])"
+        let options = isInCluster ? ["--cluster-enabled", "yes", "--cluster-port", bus] : []
+        servers.append(try RedisServer(in: folder, options: options + ["--repl-diskless-sync-delay", "0"]))
+        return bus
+    }
+
+    /// It becomes the third server.
+    mutating func addReplica(of index: Int) throws {
+        let bus = try addServer(isInCluster: true)
+        let id = try send(index, "CLUSTER", "MYID").text ?? ""
+        try send(index, "CLUSTER", "MEET", "127.0.0.1", "\(servers[2].address.port)", bus)
+        wait("no replica") { try send(2, "CLUSTER", "REPLICATE", id) == .ok }
+        wait("no link") { try send(2, "INFO", "replication").text?.contains("master_link_status:up") == true }
     }
 
     func stop() { for server in servers { server.stop() } }
@@ -116,6 +129,33 @@ extension ClusterTests {
             try sources.expect(0, "--abandon", saying: "is abandoned")
             try sources.expect(0, "--merge", "--cut-over", saying: "not cut over yet")
             try sources.expect(1, "--merge", "--cut-over", saying: "the cluster has 2 keys")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anImportStopsAfterAMigrationToAnotherSource() async throws {
+        try await withCluster { cluster in
+            let sources = try TwoSources(cluster, areCluster: false)
+            defer { sources.stop() }
+            try sources.send(0, "SET", "a:key", "1")
+            try sources.follow(0).killAndWait()
+            try sources.send(0, "MIGRATE", "127.0.0.1", "\(sources.servers[1].address.port)", "a:key", "0", "30000")
+            try sources.expect(1, "--merge", "--cut-over", saying: "is complete")
+            try sources.expect(0, "--cut-over", ends: 78, saying: "import that one again")
+            try sources.expect(0, "--cut-over", "--skip-unsupported", saying: "without 1 keys or commands")
+            try sources.expect(1, "--merge", "--cut-over", saying: "the cluster has 1 keys")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anImportFromAReplicaKnowsOfAHalfMovedSlot() async throws {
+        try await withCluster { cluster in
+            var sources = try TwoSources(cluster, areCluster: true)
+            defer { sources.stop() }
+            try sources.addReplica(of: 0)
+            try sources.expect(2, "--merge", "--plan", saying: "can take all")
+            try sources.send(0, "CLUSTER", "SETSLOT", "0", "MIGRATING", try sources.send(1, "CLUSTER", "MYID").text ?? "")
+            try sources.expect(2, "--merge", "--cut-over", ends: 69, saying: "let the resharding end")
         }
     }
 

@@ -225,6 +225,7 @@ package final class ClusterImport {
         var stream: ReplicationStream?
         if earlier == nil {
             state.share = try share(of: server)
+            if state.share == nil { state.migrationCount = try? server.migrationCount() }
             if server.demandsReplicas {
                 printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile")
             }
@@ -253,6 +254,21 @@ package final class ClusterImport {
         guard let link else { return try follower.drain() }
         if !options.cutsOver { printNow("follows \(server.address). To end: stop its clients, and run the same command with --cut-over") }
         try follower.follow(link) { options.cutsOver || folder.isCutOverAskedFor }
+        if writer.state.share == nil { try checkMigrations(of: server, writer.state) }
+    }
+
+    /// This import may have deleted a migrated key after the import of its new server has written it.
+    private func checkMigrations(of server: SourceServer, _ state: ImportState) throws {
+        let claims: [ImportClaims.Claim] = try ImportClaims(target, key: state.claimsKey).all()
+        guard state.isMerging || claims.contains(where: { $0.id != state.id }) else { return }
+        guard let before = state.migrationCount, let count = try? server.migrationCount() else {
+            return printNow("it is unknown whether MIGRATE has moved keys from \(server.address): run --check --merge for each source")
+        }
+        // After a failover or `CONFIG RESETSTAT`, the count begins again.
+        guard count != before, count > 0 else { return }
+        try refuse(
+            "MIGRATE at \(server.address)",
+            "its keys may be missing. If they went to another source, import that one again with --merge after all cut-overs")
     }
 
     // MARK: - Ending

@@ -68,6 +68,8 @@ struct ImportState: Codable, Hashable {
     /// What the source had of a Redis Cluster before its snapshot.
     var share: SlotShare?
     var hasMovedSlots: Bool?
+    /// The `migrationCount` of a source outside a Redis Cluster, before its snapshot.
+    var migrationCount: Int?
     /// The key of `ImportClaims`, and the band that the import has got there.
     var claimsKey: Bytes?
     var band: Range<Int64>?

@@ -14,7 +14,7 @@ struct SlotShare: Codable, Hashable {
     private(set) var slots: [ClosedRange<Int>] = []
     /// The other primaries that have slots.
     private(set) var others: [Primary] = []
-    private(set) var isMigrating: Bool = false
+    var isMigrating: Bool = false
     /// The ID of the source.
     let node: String
     /// The IDs of all nodes.

@@ -29,6 +29,11 @@ package struct SourceServer: Sendable {
             certificate: certificate)
     }
 
+    private init(_ address: Address, _ access: NodeAccess) {
+        self.address = address
+        self.access = access.at(address.description)
+    }
+
     private func connect() throws(QueryError) -> NodeClient {
         let client: NodeClient = try NodeClient(address, access, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
         do throws(QueryError) { _ = try client.ask(["PING"], timeoutSeconds: 10) } catch {
@@ -49,8 +54,34 @@ package struct SourceServer: Sendable {
     /// Whether `min-replicas-to-write` is set.
     var demandsReplicas: Bool { (try? info("replication"))?["min_slaves_good_slaves"] != nil }
 
+    /// Nil unless the server is a replica that reaches its primary.
+    private func primary() throws(QueryError) -> SourceServer? {
+        let fields: [String: String] = try info("replication")
+        guard fields["master_link_status"] == "up", let host = fields["master_host"], let port = UInt16(fields["master_port"] ?? "")
+        else { return nil }
+        return SourceServer(Address(host: host, port: Int(port)), access)
+    }
+
+    /// How often the server, or its primary, has run `MIGRATE`. The stream shows only a deletion.
+    func migrationCount() throws(QueryError) -> Int {
+        let primary: SourceServer? = try self.primary()
+        let fields: [String: String] = try (primary ?? self).info("commandstats")
+        let line: String = fields["cmdstat_migrate"] ?? ""
+        return Int(line.dropFirst("calls=".count).prefix(while: \.isNumber)) ?? 0
+    }
+
     /// Nil unless the server is a node of a Redis Cluster.
     func share() throws(ExitFailure) -> SlotShare? {
+        guard var share = try ownShare() else { return nil }
+        do {
+            if try primary()?.ownShare()?.isMigrating == true { share.isMigrating = true }
+        } catch {
+            throw ExitFailure.unavailable("only the primary of \(address) knows whether slots are moving, and it has to answer: \(error)")
+        }
+        return share
+    }
+
+    private func ownShare() throws(ExitFailure) -> SlotShare? {
         let fields: [String: String]
         do throws(QueryError) { fields = try info("cluster") } catch { throw .unavailable("the source can't be asked: \(error)") }
         guard fields["cluster_enabled"] == "1" else { return nil }
