@@ -117,6 +117,29 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(4))) func aForgottenNodeDoesNotEndASmallerNewCluster() async throws {
+        try await withCluster(try Cluster(nodeCount: 3, shards: "  all: { keys: \"*\" }")) { cluster in
+            let (kept, forgotten) = (Array(cluster.nodes.prefix(2)), cluster.nodes[2])
+            try cluster.startAll()
+            cluster.insist("SET", "a", "former", at: 2)
+            let copy = cluster.data(of: forgotten) + "/cluster.map/copy.json"
+            cluster.expect(Deadline(30).wait { FileManager.default.fileExists(atPath: copy) }, "dc3 has no map")
+            cluster.kill(cluster.nodes)
+            try cluster.writeFirstFile(kept.map { cluster.line(of: $0) }.joined(separator: "\n"))
+            try cluster.writeConfiguration(shards: "  all: { keys: \"*\" }")
+            let smaller = try kept.map { node in
+                let data = cluster.data(of: node) + ".new"
+                let serve = ["serve", "--config", cluster.firstFile, "--node", node.name, "--data", data]
+                return try ChildProcess([DecreeExecutable.path] + serve, standardError: data + ".log")
+            }
+            defer { for process in smaller { _ = process.killAndWait() } }
+            cluster.insist("SET", "a", "new")
+            try cluster.start(forgotten)
+            cluster.expect(Deadline(60).wait { cluster.status(forgotten)?.transport.reconnects ?? 0 > 8 }, "dc3 does not reach them")
+            cluster.expect(cluster.insist("GET", "a").text == "new", "the new cluster does not serve")
+        }
+    }
+
     @Test(.timeLimit(.minutes(4))) func aGrownClustersFirstNodeMayGetOtherAddresses() async throws {
         try await withCluster { cluster in
             let ports = FreePorts.pick(2).map { SocketAddress(host: "127.0.0.1", port: $0) }

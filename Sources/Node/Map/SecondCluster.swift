@@ -24,6 +24,8 @@ struct SecondCluster {
         } else if isAlone {
             guard caller.cluster != 0 || caller.mapEpoch > ClusterMap.firstEpoch else { return nil }
         } else {
+            // The caller's cluster has never grown, so this file is no earlier one of it.
+            guard caller.mapEpoch != ClusterMap.firstEpoch else { return nil }
             guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
                 return nil
             }
