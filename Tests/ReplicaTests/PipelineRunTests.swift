@@ -95,6 +95,11 @@ private final class FourShards: SpanningPort, NodeDescriber {
         #expect(shards.succeeded.values.count { $0 } == pipeline.split(separator: ";").count)
     }
 
+    @Test func readsOfCollectionsStayInTheirShard() throws {
+        let asked = try shards.run("SCARD a1;SCARD a2;SCARD a3;SINTER a4 b4")
+        #expect(asked.first == "a1+a2+a3")
+    }
+
     @Test func aRefusalStaysWithItsCommand() throws {
         shards.refusedKey = "b2"
         _ = try shards.run("DEL a1 b1;DEL a2 b2;DEL a3 b3;DEL a4 b4")

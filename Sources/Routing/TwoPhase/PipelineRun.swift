@@ -22,6 +22,10 @@ final class PipelineRun {
         var byteCount: Int
         /// Its members use different shards.
         var isMixed: Bool = false
+        /// A read combines keys of several shards, so the coordinator runs all members itself, and fetches their elements page by page.
+        var needsRun: Bool = false
+        /// A read that needs no such run may use elements.
+        var readsElements: Bool = false
     }
 
     private static let batchBytesMax: Int = 1 << 20
@@ -85,7 +89,14 @@ final class PipelineRun {
         var batch: Batch = Batch(
             members: [index], shards: shards, kind: BatchKind.of(command, layout),
             isDoubtful: shards.contains(where: coordinator.links.isSilent), byteCount: command.byteCount)
+        if batch.kind == .reads, let whole = command.asTransaction {
+            batch.needsRun = ShardParts(whole, layout) == nil
+            batch.readsElements = !batch.needsRun && !whole.commands.allSatisfy(Self.readsOnlyRows)
+        }
         for other in earlier {
+            batch.needsRun = batch.needsRun || other.needsRun
+            batch.readsElements = batch.readsElements || other.readsElements
+            guard !batch.needsRun || !batch.readsElements else { return nil }
             batch.members = other.members + batch.members
             batch.shards.formUnion(other.shards)
             batch.byteCount += other.byteCount
@@ -95,6 +106,11 @@ final class PipelineRun {
         }
         if earlier.count > 1 { batch.members.sort() }
         return batch
+    }
+
+    private static func readsOnlyRows(_ command: Command) -> Bool {
+        if case .query(.get) = command { return true }
+        return command.operation is any SplitsByShard
     }
 
     /// A key that moves counts for both its shards. A pattern of `SORT` may name keys of any shard.
