@@ -4,8 +4,26 @@ import ShardState
 import Sharding
 
 extension Router {
-    /// Asks all shards at once, so that their times differ only briefly. A repetition is harmless.
+    /// A merge's receiver may not know yet that its source has begun. If it alone were set back, the source's time would expire its keys.
     func resetClocks(completion: @escaping (AdministrationReply) -> Void) {
+        let sources: [ShardDescription] = cluster.shards.filter { $0.target != nil }
+        gather(sources.count) { index, done in
+            guard let shard = plainShard(sources[index].id) else { return done(.behindSilentShard) }
+            shard.execute(.query(.transfers), isLocal: false, completion: done)
+        } then: { [self] replies in
+            for (source, reply) in zip(sources, replies) {
+                let place: String = "(in \(source.name); no shard was set back)"
+                if case .failed(let failure) = reply { return completion(.refused("\(failure.errorText) \(place)")) }
+                if let stage = reply.transfers?.merge?.stage, stage == .copying || stage == .handingOver {
+                    return completion(.refused("\(CommandFailure.resetBlocked.errorText) \(place)"))
+                }
+            }
+            resetEachClock(completion: completion)
+        }
+    }
+
+    /// Asks all shards at once, so that their times differ only briefly. A repetition is harmless.
+    private func resetEachClock(completion: @escaping (AdministrationReply) -> Void) {
         let names: [String] = cluster.shards.map(\.name)
         var errors: [String?] = names.map { _ in nil }
         var openCount: Int = names.count

@@ -1,0 +1,41 @@
+import Commands
+import Paxos
+import Replica
+import Routing
+import Rows
+import ShardState
+import Sharding
+import Testing
+
+private final class ResetCounter: CommandExecutor, NodeDescriber {
+    let featureLevel = FeatureLevel.newest.rawValue
+    var transfer: KeyTransfer?
+    private(set) var resetCount = 0
+
+    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        guard case .mutation(.resetClock) = command else { return completion(.outcome(.values([transfer?.bytes]))) }
+        resetCount += 1
+        completion(.outcome(.integer(0)))
+    }
+    func reportChanges(_ isWanted: Bool) {}
+    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
+    func statusJSON(completion: @escaping (String) -> Void) {}
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
+}
+
+@Suite struct ClockResetRoutingTests {
+    @Test(arguments: [false, true])
+    func aReceiverIsResetOnlyBeforeItsMergeBegins(hasBegun: Bool) throws {
+        let (source, receiver, target) = (ResetCounter(), ResetCounter(), ShardID(name: "high"))
+        let shards = [
+            ShardDescription(id: ShardID(name: "low"), name: "low", keys: try KeyRange(text: "..m"), preferredLeader: nil, target: target),
+            ShardDescription(id: target, name: "high", keys: try KeyRange(text: "*"), preferredLeader: nil),
+        ]
+        if hasBegun { source.transfer = KeyTransfer(.mergeInto(target.rawValue), keys: .all, attempt: 1, stage: .copying) }
+        let router = Router(
+            cluster: ClusterDescription(name: "demo", nodes: [], shards: shards, settings: ClusterSettings()), shards: [source, receiver],
+            describer: source, random: { 3 }, clock: RouterClock(now: { .zero }, later: { _, _ in }))
+        router.administer(.resetClocks) { _ in }
+        #expect(receiver.resetCount == (hasBegun ? 0 : 1))
+    }
+}
