@@ -29,6 +29,8 @@ final class PipelineRun {
     }
 
     private static let batchBytesMax: Int = 1 << 20
+    /// After a conflict, a run locks the keys of all its members for as long as it takes.
+    private static let runTimeMax: TimeSpan = .milliseconds(500)
 
     private let commands: [PipelinedCommand]
     private let router: Router
@@ -39,6 +41,8 @@ final class PipelineRun {
     private var runningCount: Int = 0
     /// Halves when a batch is refused, until the command that causes it stands alone. Doubles after a success.
     private var membersMax: Int
+    /// The limit for a batch that `needsRun`. It grows only while such batches are quick.
+    private var runMembersMax: Int = 2
     /// A round may finish while it is started. This flag keeps the stack flat.
     private var isStarting: Bool = false
 
@@ -96,13 +100,13 @@ final class PipelineRun {
         for other in earlier {
             batch.needsRun = batch.needsRun || other.needsRun
             batch.readsElements = batch.readsElements || other.readsElements
-            guard !batch.needsRun || !batch.readsElements else { return nil }
             batch.members = other.members + batch.members
             batch.shards.formUnion(other.shards)
             batch.byteCount += other.byteCount
             batch.isMixed = batch.isMixed || other.isMixed || other.shards != shards
             guard batch.kind != nil, batch.kind == other.kind, batch.isDoubtful == other.isDoubtful else { return nil }
             guard batch.members.count <= membersMax, batch.byteCount <= Self.batchBytesMax else { return nil }
+            if batch.needsRun, batch.readsElements || batch.members.count > runMembersMax { return nil }
         }
         if earlier.count > 1 { batch.members.sort() }
         return batch
@@ -139,6 +143,10 @@ final class PipelineRun {
     private func finish(_ batch: Batch, with reply: ServiceReply, startedAt: Instant) {
         let replies: [ServiceReply] = batch.members.map { commands[$0].command }.replies(from: reply)
         let hasTimedOut: Bool = reply.isTimeout && coordinator.clock.now() - startedAt >= coordinator.handOverMax
+        if batch.needsRun {
+            let isQuick: Bool = coordinator.clock.now() - startedAt <= Self.runTimeMax
+            runMembersMax = isQuick ? max(runMembersMax, 2 * batch.members.count) : batch.members.count / 2
+        }
         if batch.members.count > 1, reply.isDefiniteFailure || batch.kind == .reads && replies.contains(where: \.isTooLarge) {
             waiting = Deque((batch.members + Array(waiting)).sorted())
             if !hasTimedOut { membersMax = batch.members.count / 2 }
