@@ -4,17 +4,17 @@ import ShardState
 import Sharding
 
 extension Router {
-    /// A merge's receiver may not know yet that its source has begun. If it alone were set back, the source's time would expire its keys.
+    /// Begins only if all shards answer, and none moves keys. Between shards with different times, a merge or a `RENAME` lets keys expire early.
     func resetClocks(completion: @escaping (AdministrationReply) -> Void) {
-        let sources: [ShardDescription] = cluster.shards.filter { $0.target != nil }
-        gather(sources.count) { index, done in
-            guard let shard = plainShard(sources[index].id) else { return done(.behindSilentShard) }
+        let shards: [ShardDescription] = cluster.shards
+        gather(shards.count) { index, done in
+            guard let shard = plainShard(shards[index].id) else { return done(.behindSilentShard) }
             shard.execute(.query(.transfers), isLocal: false, completion: done)
         } then: { [self] replies in
-            for (source, reply) in zip(sources, replies) {
-                let place: String = "(in \(source.name); no shard was set back)"
+            for (shard, reply) in zip(shards, replies) {
+                let place: String = "(in \(shard.name); no shard was set back)"
                 if case .failed(let failure) = reply { return completion(.refused("\(failure.errorText) \(place)")) }
-                if let stage = reply.transfers?.merge?.stage, stage == .copying || stage == .handingOver {
+                if reply.transfers?.isMovingKeys == true {
                     return completion(.refused("\(CommandFailure.resetBlocked.errorText) \(place)"))
                 }
             }

@@ -93,7 +93,7 @@ package struct KeyTransfers: Hashable, Sendable {
     private var allowsFlush: Bool { !isArriving && !all.contains { $0.stage == .handingOver } }
 
     /// Whether keys are being copied to this shard, or from it.
-    var isMovingKeys: Bool { all.contains { !$0.isFirstRange && ($0.stage == .copying || $0.stage == .handingOver) } }
+    package var isMovingKeys: Bool { all.contains { !$0.isFirstRange && ($0.stage == .copying || $0.stage == .handingOver) } }
 
     /// Whether a merge is copying rows to this shard.
     var isMerging: Bool { all.contains(where: Self.isMergedCopy) }
