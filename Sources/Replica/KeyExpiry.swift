@@ -169,7 +169,11 @@ final class KeyExpiry {
     }
 
     func received(_ report: TableExpiry, isLeader: Bool) {
-        if report.clockOffset.milliseconds > clock.offset.milliseconds { clock.offset = report.clockOffset }
+        if report.clockOffset.milliseconds > clock.offset.milliseconds {
+            clock.offset = report.clockOffset
+            // After a restart, the leader may have begun its time before its table applied the reset.
+            if isLeader, case .agreed(let wall) = wallTime() { clock.reaches(clock.offset.groupTime(of: wall), at: timing.now) }
+        }
         let isLogAhead: Bool = report.time > time ?? .max
         clock.reaches(report.time, at: timing.now)
         if isLeader, isLogAhead { reportLead() }
