@@ -27,6 +27,7 @@ final class Rescue {
         guard way == .instant else { return }
         let words = [DecreeExecutable.path, "backup", "--follow", "--out", saved] + deployment.endpoint(anyNode())
         follower = try ChildProcess(Deployment.withPassword + words, standardError: saved + ".log")
+        try awaitFollower()
     }
 
     deinit { follower?.killAndWait() }
