@@ -15,8 +15,8 @@ DEMO ?=
 # For `make install` and `make uninstall`.
 PREFIX ?= /usr/local
 DESTDIR ?=
-# Tests over real sockets and pipes run after those that compute, which would hold the threads that they wait on.
-SOCKETS = 'TransportTests|GatewayTests|HTTPTests|DecreeTests|LineOutputTests'
+# Tests over real sockets and pipes run after those that compute, which would hold the threads and event loops that they wait on.
+SOCKETS = 'TransportTests|SocketsTests|GatewayServerTests|DirectSenderTests|HTTPTests|DecreeTests|LineOutputTests'
 # Thousands of lines follow a failure, and it may name the seed that repeats it. So the failures are printed again at the end.
 FAILURES_LAST = --xunit-output .build/results.xml || { grep -hs -B1 '<failure' .build/results*.xml | cut -c1-800; exit 1; }
 # The commit of the last release: docs/upgrading.md.

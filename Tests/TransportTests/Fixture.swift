@@ -112,13 +112,15 @@ final class RunningNode: Sendable {
 
 extension TransportLimits {
     /// Fast probes, so that tests need not wait for them. On a busy machine a peer may be silent for long. Its
-    /// stream stays open, since closing it loses what waits.
+    /// stream stays open, since closing it loses what waits, and its messages stay with the protocol that the test expects.
     static var quick: TransportLimits {
         var limits = TransportLimits()
         limits.probeInterval = .milliseconds(20)
         limits.backoffMin = .milliseconds(5)
         limits.backoffMax = .milliseconds(50)
-        limits.streamSilenceMax = .seconds(60)
+        limits.streamSilenceMax = .seconds(600)
+        limits.inboundSilenceMax = .seconds(600)
+        limits.reachableFor = .seconds(600)
         return limits
     }
 }
