@@ -123,6 +123,24 @@ import Testing
         #expect(fixture.step(leader, .replacementWanted(other)).notices == [.replacement(of: other, .refused(.tooManyWitnesses))])
     }
 
+    /// Releases before 0.4.0 store no first level, and the level rises only while all members answer.
+    @Test func aGroupThatIsLeftAtTheFirstLevelReplacesItsWitness() throws {
+        var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
+        let genesis = fixture.genesis.dropLast() + [Configuration.Member(node: n3, incarnation: Incarnation(random: 1, isWitness: true))]
+        let first = ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: Array(genesis)))
+        for node in [n1, n2] {
+            try fixture.ledgers[fixture.index(node)].commit(
+                LedgerWrite(number: 1, membership: Membership(stage: .bootstrapped, genesis: Array(genesis)), configurations: [first]))
+            fixture.restart(node)
+        }
+        let newcomer = Incarnation(random: 2, isWitness: true)
+        fixture.wipe(n3, incarnation: newcomer.rawValue)
+        try fixture.live(60)
+        let leader = try #require(fixture.leaderOfAll())
+        try #require(fixture[leader].level == .first)
+        #expect(fixture.step(leader, .replacementWanted(n3)).notices.contains(.replacement(of: n3, .proposed(newcomer))))
+    }
+
     @Test func aWitnessDoesNotBootstrapWithAnOlderRelease() throws {
         let fixture = try bootstrap(witnesses: [n3], level: .first)
         #expect(fixture.groups.allSatisfy { !$0.isBootstrapped })

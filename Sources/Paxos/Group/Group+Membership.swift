@@ -66,8 +66,10 @@ extension Group {
         guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
         guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
-        guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
-        if newcomer.life.incarnation.isWitness, level < .replicatedSettings { return .refused(.levelIsTooLow) }
+        // A group that an earlier release began with witnesses may have lost a member before it could raise its level.
+        let supported: FeatureLevel = hasWitnesses ? max(level, .replicatedSettings) : level
+        guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
+        if newcomer.life.incarnation.isWitness, supported < .replicatedSettings { return .refused(.levelIsTooLow) }
         // The lost life loses its vote at once. Otherwise no replica could make up for that vote while the learner catches up.
         let next = newest.next(with: Configuration.Member(newcomer.life, isVoter: false))
         // Every quorum has to hold a full replica, both while the newcomer learns and once it votes.
