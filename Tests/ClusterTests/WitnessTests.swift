@@ -29,7 +29,10 @@ extension ClusterTests {
             cluster.kill([second])
             try cluster.decree("verify", cluster.data(of: second), says: "1 replica: sound")
             try FileManager.default.removeItem(atPath: cluster.data(of: second))
-            try cluster.start(second)
+            // With its outdated file the node makes a full replica at first.
+            let outdated = cluster.directory + "/outdated.yaml"
+            try cluster.writeConfiguration(shards: "  all: { keys: '*', witnesses: [dc3] }", to: outdated)
+            try cluster.start(second, with: cluster.command(second, configuration: outdated))
             guard cluster.waitUntilServing() else { return }
             try cluster.decree("replace", "--endpoint", "\(first.client)", "--node", second.name, says: "votes in every shard")
             cluster.kill([first])

@@ -176,13 +176,21 @@ extension ShardHost: NodeHost {
         }
     }
 
-    /// Without `isWitness`, the cluster file decides.
+    /// Without `isWitness`, the cluster file decides. With it, an empty non-member is made again if an outdated file gave it the other role.
     func addReplica(_ ordinal: Int, isWitness: Bool? = nil, completion: @escaping (AdministrationReply) -> Void) {
         guard shards.owns(ordinal) else {
             return shards.ask(
                 shards.owners[ordinal], { $0.host?.addReplica(ordinal, isWitness: isWitness, completion: $1) }, completion: completion)
         }
-        guard shards.server(ordinal) == nil else { return completion(.done) }
+        if let server = shards.server(ordinal) {
+            let report: ShardReport = server.report
+            guard isWitness == !report.incarnation.isWitness, report.role == .notMember, report.lastSlot == .none else {
+                return completion(.done)
+            }
+            return remove(server, ordinal) { [self] reply in
+                if case .done = reply { addReplica(ordinal, isWitness: isWitness, completion: completion) } else { completion(reply) }
+            }
+        }
         guard begin(ordinal, completion) else { return }
         let this = NIOLoopBound(self, eventLoop: eventLoop)
         storage.addReplica(ofShard: ordinal, of: shards.groups, isWitness: isWitness) { [eventLoop] result in
@@ -208,6 +216,10 @@ extension ShardHost: NodeHost {
         guard server.report.isDispensable || cluster.removedShards.contains(where: { $0.id == server.settings.shard.id }) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
+        remove(server, ordinal, completion: completion)
+    }
+
+    private func remove(_ server: ShardServer, _ ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         guard begin(ordinal, completion) else { return }
         route(ordinal, to: shards.remote(ordinal) ?? makeRemote(ordinal))
         retire(server, ordinal, until: .now() + .nanoseconds(cluster.settings.requestTimeout.nanoseconds))

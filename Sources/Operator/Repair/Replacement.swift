@@ -1,6 +1,7 @@
 package import ClusterFile
 import Foundation
 package import Node
+import Paxos
 
 /// `decree replace`: makes a node that has lost its directory a member again, shard by shard, as soon as the leaders allow it.
 package struct Replacement {
@@ -64,7 +65,7 @@ package struct Replacement {
         case votes
         /// This directory belonged to a voter, and has lost its promises. It can't become a member again.
         case hasForgotten
-        /// The node has started with a file that places the shard elsewhere, and has made no replica of it.
+        /// The node has started with a file that places the shard elsewhere, or gives the node another role than its member has.
         case needsReplica(isWitness: Bool)
         /// The leader has to be asked for the replacement.
         case ask(leader: String)
@@ -93,8 +94,12 @@ package struct Replacement {
         guard let leader = status.leader(of: shard), let view = status.replica(of: shard, on: leader) else { return .noLeader }
         let member: StatusDocument.GroupMember? = view.members?.first { $0.node == node }
         guard own.hasReplica else { return .needsReplica(isWitness: member?.isWitness ?? false) }
-        guard let member, member.incarnation == own.incarnation else {
-            return .ask(leader: leader)
+        guard let member else { return .ask(leader: leader) }
+        guard member.incarnation == own.incarnation else {
+            // Nodes of earlier releases keep the replica that they have.
+            let level: UInt16 = status.nodes.first { $0.name == node }?.status?.supportedFeatureLevel ?? 0
+            let isMadeAgain: Bool = own.hasKeys == member.isWitness && own.lastSlot == 0 && level >= FeatureLevel.fourth.rawValue
+            return isMadeAgain ? .needsReplica(isWitness: member.isWitness) : .ask(leader: leader)
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }
         if member.isVoter {
