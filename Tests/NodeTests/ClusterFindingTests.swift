@@ -56,6 +56,13 @@ import Testing
         #expect(try findings(reports) == [])
     }
 
+    @Test(arguments: ["0123456789abcdef", "1"]) func aNewReplicaIsLostBeforeItKnowsThat(member: String) throws {
+        let members = #""members": [{ "node": "dc3", "incarnation": "\#(member)", "isVoter": true }],"#
+        let reports = [status("dc1", role: "leader", more: members), status("dc2", role: "follower"), status("dc3", role: "unborn")]
+        let expected = member == "1" ? ["warning: D3 (dc3) has lost its replica of shard1, which does not vote any more."] : []
+        #expect(try findings(reports) == expected)
+    }
+
     @Test func aTimeAheadOfMostClocksIsNamed() throws {
         func found(_ leads: Int...) throws -> [String] {
             let reports = zip(1...3, leads).map {

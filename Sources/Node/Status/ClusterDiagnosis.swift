@@ -111,6 +111,8 @@ package struct ClusterDiagnosis {
                 note(.olderCopy(node: node, text))
             } else if replica.role == "stranger" {
                 note(row.isMember(row.nodes[node].name, name) ? .lost(node: node) : .spare(node: node))
+            } else if leader?.hasLostMember(on: row.nodes[node].name, to: replica) == true {
+                note(.lost(node: node))
             } else if replica.fetching != nil {
                 note(.fetching(node: node))
             }

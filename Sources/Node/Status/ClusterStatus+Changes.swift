@@ -50,7 +50,9 @@ extension ClusterStatus {
         if let difference = map.difference {
             return .init(weight: .warning, text: "\(node.name) does not run as the map says.", advice: "The reason: \(difference).")
         }
-        if map.replica?.role == ShardReport.Role.notMember.rawValue, mapVoters.contains(node.name) {
+        let leader: StatusDocument.Shard? = nodes.compactMap { $0.status?.map?.replica }.first { $0.role == "leader" }
+        let isNew: Bool = map.replica.flatMap { leader?.hasLostMember(on: node.name, to: $0) } ?? false
+        if isNew || map.replica?.role == ShardReport.Role.notMember.rawValue, mapVoters.contains(node.name) {
             return .init(
                 weight: .warning, text: "\(node.name) has lost its replica of the map.",
                 advice: "Run decree replace --endpoint \(node.client) --node \(node.name).")

@@ -267,6 +267,11 @@ extension StatusDocument.Shard {
 
     package var hasReplica: Bool { role != Self.withoutReplica }
     package var hasKeys: Bool { hasReplica && isWitness != true }
+
+    /// Whether the node's replica is new, and has yet to find out that this one's group has another member there.
+    func hasLostMember(on node: String, to replica: StatusDocument.Shard) -> Bool {
+        replica.role == "unborn" && members?.contains { $0.node == node && $0.incarnation != replica.incarnation } == true
+    }
     /// A reader or a full disk also stalls the ledger. They are reported as such.
     var isDiskHung: Bool { unsyncedMilliseconds != nil && stall == nil && hasRoom != false }
     package var hasSlowDisk: Bool { isDiskHung || slowSyncMilliseconds != nil }

@@ -15,7 +15,8 @@ struct Advice {
             if deployment.hasEnded(node) {
                 try startAgain(node, as: deployment.cluster.lastLines(deployment.cluster.nodes[node], 1))
             } else if let replace = status.output.firstMatch(of: /decree (replace --endpoint \S+ --node \w+)/) {
-                try health.expect(nil, at: [node])
+                // Release 0.3.0 is not ready while its replica is lost.
+                if deployment.oldProgram == nil { try health.expect(nil, at: [node]) }
                 _ = try deployment.attempt(replace.1.split(separator: " ").map(String.init))
             } else if status.output.contains(/[Rr]un decree apply/) {
                 try deployment.apply()
