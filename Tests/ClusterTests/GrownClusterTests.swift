@@ -117,6 +117,36 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(4))) func aGrownClustersNodeDoesNotEndAReplacedNodeOfTheRestoredOne() async throws {
+        try await withCluster(try Cluster(nodeCount: 4, shards: "  all: { keys: \"*\" }")) { cluster in
+            try cluster.startAlone()
+            try cluster.grow()
+            let (kept, former, replaced) = (Array(cluster.nodes.prefix(3)), cluster.nodes[3], cluster.nodes[2])
+            let (saved, file) = (cluster.directory + "/saved", cluster.firstFile)
+            try cluster.succeed("backup", "--endpoint", "\(former.client)", "--out", saved)
+            cluster.kill(cluster.nodes)
+            try cluster.writeFirstFile(kept.map(cluster.line).joined(separator: "\n"))
+            for node in kept {
+                try FileManager.default.removeItem(atPath: cluster.data(of: node))
+                try cluster.succeed("restore", "--from", saved, "--config", file, "--node", node.name, "--data", cluster.data(of: node))
+                try cluster.start(node)
+            }
+            cluster.insist("SET", "a", "restored")
+            cluster.expect(Deadline(30).wait { kept.allSatisfy { cluster.status($0)?.map?.epoch == 1 } }, "the map does not begin")
+            cluster.kill([replaced])
+            try FileManager.default.removeItem(atPath: cluster.data(of: replaced))
+            try cluster.start(replaced)
+            cluster.insist("GET", "a", at: 2)
+            try cluster.succeed("replace", "--endpoint", "\(kept[0].client)", "--node", replaced.name)
+
+            let formerFile = cluster.directory + "/former.yaml"
+            try cluster.writeConfiguration(shards: "  all: { keys: \"*\" }", to: formerFile)
+            try cluster.start(former, with: cluster.command(former, configuration: formerFile))
+            cluster.expect(Deadline(30).wait { cluster.status(former)?.transport.reconnects ?? 0 > 12 }, "dc4 does not reach the others")
+            cluster.expect(cluster.insist("GET", "a", at: 2).text == "restored", "the replaced node does not serve")
+        }
+    }
+
     @Test(.timeLimit(.minutes(4))) func aForgottenNodeDoesNotEndASmallerNewCluster() async throws {
         try await withCluster(try Cluster(nodeCount: 3, shards: "  all: { keys: \"*\" }")) { cluster in
             let (kept, forgotten) = (Array(cluster.nodes.prefix(2)), cluster.nodes[2])

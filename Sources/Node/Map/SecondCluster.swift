@@ -34,6 +34,11 @@ struct SecondCluster {
         self.caller = caller
     }
 
+    /// Only the ledgers of first members say whether their groups were restored. A node that has joined later has founded nothing.
+    static func hasFirstMember(_ status: StatusDocument) -> Bool {
+        status.shards.contains { $0.hasReplica && $0.role != "stranger" && $0.configuration <= 1 }
+    }
+
     /// A removed node counts too.
     static func has(_ node: NodeID, _ rows: ClusterRows) -> Bool {
         rows.removedNodes[node] != nil || (try? rows.cluster(source: "the map"))?.node(node) != nil
