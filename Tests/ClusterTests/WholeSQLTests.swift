@@ -1,5 +1,6 @@
 import Foundation
 import Processes
+import RESP
 import Testing
 
 extension ClusterTests {
@@ -15,6 +16,22 @@ extension ClusterTests {
                 cluster.expect(found == "\(count)|\(count)\n", "after \(count) writes: \(found)")
             }
             try cluster.decree(["export", "--from", data + "/a/table-000001.sqlite", "--out", data + ".rdb"], endsWith: 78)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func sqlShowsNoKeyThatAFlushHasTakenFromClients() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            try cluster.startAll()
+            cluster.insist("SET", "first", "1")
+            let connection = try ClientConnection(cluster.nodes[0].client, seconds: 100)
+            let writes = (0..<15).map { round in ["MSET"] + (0..<2000).flatMap { ["k\(round):\($0)", "v"] } }
+            _ = try connection.lastReplies([writes, [["SELECT", "1"], ["SET", "other", "1"], ["SELECT", "0"]]])
+            try connection.send([["FLUSHDB"]])
+            cluster.expect(Deadline(60).wait { cluster.insist("GET", "first") == .null }, "the flush does not begin")
+            cluster.kill(cluster.nodes)
+            let found = try cluster.succeed("sql", cluster.data(of: cluster.nodes[0]), "SELECT count(*) FROM strings")
+            cluster.expect(found == "1\n", "keys after the flush: \(found)")
         }
     }
 

@@ -74,15 +74,18 @@ package struct SQLShell {
         return try Self.spawn(["sqlite3", "-cmd", ".read '\(scratch)/views'", "\(scratch)/writes"] + arguments)
     }
 
-    /// Replaces a table with a copy if it stays behind its log, or lacks the views of this release.
+    /// Replaces a table with a copy if it stays behind its log, lacks the views of this release, or has rows that a flush is deleting.
     private mutating func bringUpToDate(in scratch: String) throws {
         let tables: [CurrentTable?] = try shards.map { shard in try shard.replica.map { try CurrentTable($0) } }
         let deadline: ContinuousClock.Instant = .now + (source.isRunning ? Self.tableWait : .zero)
         for (index, table) in tables.enumerated() {
             let copy: String = "\(scratch)/\(index)"
             if let table { shards[index].path = try table.path(by: deadline, scratchPath: copy) }
-            guard try !WritesFile.isCurrent(table: shards[index].path) else { continue }
-            try BackupTable(path: copy, medium: .operatingSystem()).copy(from: shards[index].path)
+            let path: String = shards[index].path
+            guard try !WritesFile.isCurrent(table: path) || TableProgress.hasFlushedRows(path: path) else { continue }
+            let own: BackupTable = BackupTable(path: copy, medium: .operatingSystem())
+            if path != copy { try own.copy(from: path) }
+            if try TableProgress.hasFlushedRows(path: copy) { try own.finishFlushes() }
             shards[index].path = copy
         }
     }

@@ -72,15 +72,25 @@ package struct BackupTable {
         try change { (table, _) throws(StorageError) in
             // A decision may let a waiting prepare or lock through, which then needs a decision too.
             while case let mutations = Self.nextMutations(table.applied.deferred, commits), !mutations.isEmpty {
-                for mutation in mutations {
-                    let command: SessionCommand = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation)
-                    let entry: Entry = Entry(ballot: .zero, stamp: table.applied.appliedStamp, content: .command(command.bytes))
-                    added.append(SlottedEntry(slot: table.applied.appliedUpTo.next, entry: entry))
-                    try table.replay(Array(added.suffix(1)))
-                }
+                for mutation in mutations { added.append(try Self.apply(mutation, to: &table)) }
             }
         }
         return added
+    }
+
+    /// Deletes the rows that a flush has left behind, and that clients no longer see.
+    package func finishFlushes() throws(StorageError) {
+        try change { (table, _) throws(StorageError) in
+            while !table.applied.deferred.flushedRows.isEmpty { _ = try Self.apply(.step(workMax: .max), to: &table) }
+        }
+    }
+
+    private static func apply(_ mutation: Mutation, to table: inout OpenTable) throws(StorageError) -> SlottedEntry {
+        let command: SessionCommand = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation)
+        let entry: Entry = Entry(ballot: .zero, stamp: table.applied.appliedStamp, content: .command(command.bytes))
+        let row: SlottedEntry = SlottedEntry(slot: table.applied.appliedUpTo.next, entry: entry)
+        try table.replay([row])
+        return row
     }
 
     private static func nextMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {

@@ -1,4 +1,5 @@
 package import Paxos
+import Rows
 import ShardState
 
 /// How far the file of a replica's table has come. The node may run.
@@ -14,5 +15,11 @@ package struct TableProgress {
         }
         guard let found else { throw .damaged(path, "it is missing or empty") }
         (appliedUpTo, undecided) = found
+    }
+
+    /// Whether the file has rows that a flush has taken from clients, and has yet to delete.
+    package static func hasFlushedRows(path: String) throws(StorageError) -> Bool {
+        try Reading.file(path, .table) { (connection) throws(StorageError) in try !DeferredRows.read(connection, path).flushedRows.isEmpty }
+            ?? false
     }
 }

@@ -10,6 +10,9 @@ final class ClientConnection {
 
     func ask(_ words: [String]) throws -> Reply { try client.ask(words) }
 
+    /// Leaves the replies unread.
+    func send(_ commands: [[String]]) throws { try client.send(commands) }
+
     /// Sends all requests as one pipeline. Returns the last reply of each group, which for a transaction is that to `EXEC`.
     func lastReplies(_ groups: [[[String]]]) throws -> [Reply] {
         try client.send(groups.flatMap { $0 })
