@@ -62,6 +62,34 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func aFollowerKeepsAGenerationThatItCouldNotCompare() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: "limits: { log-slots: 1000 }")) {
+            cluster in
+            try cluster.startAll()
+            _ = try cluster.startFollower().killAndWait()
+            let (former, log) = (cluster.generations, cluster.followed + ".log")
+            // A restart ends the node's wait for the follower.
+            cluster.kill(cluster.nodes)
+            try cluster.startAll()
+            cluster.insist("SET", "key", "value")
+            let connection = try ClientConnection(cluster.nodes[0].client, seconds: 60)
+            let isCompacted = try Deadline(90).wait {
+                let status = try connection.lastReplies([Array(repeating: ["SET", "key", "value"], count: 1000) + [["DECREE", "STATUS"]]])
+                return status[0].text?.contains(/"compactedUpTo"\s*:\s*\d{4}/) == true
+            }
+            guard isCompacted else { return cluster.fail("the log is not compacted") }
+            let follower = try cluster.startFollower("--keep", "1s")
+            defer { _ = follower.killAndWait() }
+            var said = ""
+            let hasDeleted = Deadline(90).wait {
+                said = (try? String(contentsOfFile: log, encoding: .utf8)) ?? ""
+                return said.ranges(of: "is deleted").count > 1
+            }
+            cluster.expect(hasDeleted && said.contains("any more"), "the follower does not go on after a gap: \(said)")
+            cluster.expect(Set(cluster.generations).isSuperset(of: former), "it has deleted what may be the only copy: \(said)")
+        }
+    }
+
     /// Each file in turn is from before a split, and all others from after it.
     @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
     func aCopyOfARunningFollowerRestoresTheInstantThatItNames() async throws {
@@ -97,7 +125,7 @@ extension Cluster {
     var followed: String { directory + "/followed" }
 
     /// The paths of the finished ones.
-    fileprivate var generations: [String] {
+    var generations: [String] {
         let names = ((try? FileManager.default.contentsOfDirectory(atPath: followed)) ?? []).sorted()
         return names.map { "\(followed)/\($0)" }.filter { FileManager.default.fileExists(atPath: $0 + "/follow.json") }
     }

@@ -30,6 +30,17 @@ import Testing
         }
     }
 
+    @Test func entriesThatWereFetchedWhileAllClocksWereAheadCountFromTheCorrection() throws {
+        let directory = TemporaryDirectory()
+        let (written, all) = (log(directory.path, through: 0), entries(1...1, stamp: 5_000) + entries(2...4, stamp: 90_000))
+        try written.append(all)
+        try written.add(EntryTimes.Correction(slots: Slot(3)...Slot(3), time: 89_000))
+        try written.add(EntryTimes.Correction(slots: Slot(4)...Slot(4), time: 8_000))
+        let times = try written.times()
+        #expect(all.map(times.of) == [5_000, 8_000, 8_000, 8_000])
+        #expect(all.map(times.upperBound) == [nil, 8_000, 8_000, nil])
+    }
+
     @Test func aFollowerThatStartsAgainReplacesWhatDidNotCount() throws {
         let directory = TemporaryDirectory()
         try log(directory.path, through: 0).append(entries(1...4))

@@ -74,6 +74,9 @@ package struct PutRow: WriteOperation {
     package var name: String { form == .removed ? "remove key" : form == .string ? "put string" : "put elements" }
     package var onlyRemoves: Bool { form == .removed || form == .collection && !isNew && strings.count == removedCount }
 
+    /// Whether the key or one of its fields has a TTL. Only a hash with such fields has details.
+    package var hasExpiry: Bool { expiresAt != 0 || form == .collection && kind == .hash && !details.isEmpty }
+
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.number(&expiresAt)

@@ -15,16 +15,17 @@ package final class ContinuousBackup {
     private var progress: LogFollower.Progress = .current
     /// Why the last attempt has failed, so that the same line does not come each second.
     private var obstacle: String?
-    private var notedAt: UInt64 = 0
+    /// When the cluster is told next how far the backup reaches. Wall clocks may go back, so these two are monotonic.
+    private var notesAt: Int64 = 0
     /// No other generation begins before this, unless the current one ends.
-    private var retriesAt: UInt64 = 0
+    private var retriesAt: Int64 = 0
     /// Generations that stand in for no older one.
     private var damaged: Set<String> = []
     /// Generations of which a line has said that they stay.
     private var announced: Set<String> = []
 
-    private static let notingMilliseconds: UInt64 = 10_000
-    private static let retryMilliseconds: UInt64 = 600_000
+    private static let notingMilliseconds: Int64 = 10_000
+    private static let retryMilliseconds: Int64 = 600_000
     /// A generation whose first round is not complete after so many is begun again.
     private static let firstRoundsMax: Int = 30
 
@@ -68,7 +69,7 @@ package final class ContinuousBackup {
                 "\(out) follows cluster \(manifest.cluster), and this is \(status.cluster): name another directory")
         }
         guard manifest.isAbandoned != true else { return }
-        current = follower(manifest, in: directory, status)
+        current = try follower(manifest, in: directory, status)
         guard !endIfDamaged() else { return }
         printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
     }
@@ -77,18 +78,15 @@ package final class ContinuousBackup {
         do {
             try advance()
             if let current {
-                // A generation of release 0.3.0 can't be copied safely while it grows.
-                let due: UInt64 = max(current.manifest.roundBytes == nil ? 0 : current.manifest.since + keptMilliseconds, retriesAt)
-                if source.wallMilliseconds >= due, progress == .current { try rollOver() }
+                if needsSuccessor(current.manifest), source.milliseconds >= retriesAt, progress == .current { try rollOver() }
             } else {
                 try beginGeneration()
             }
             guard let current, progress == .current else { return }
             report(nil)
-            guard current.manifest.until >= notedAt + Self.notingMilliseconds else { return }
-            guard !endIfDamaged() else { return }
-            notedAt = current.manifest.until
-            source.noteBackup(until: notedAt, in: current.status)
+            guard source.milliseconds >= notesAt, !endIfDamaged() else { return }
+            notesAt = source.milliseconds + Self.notingMilliseconds
+            source.noteBackup(until: current.manifest.until, in: current.status)
             try deleteOldGenerations()
         } catch let error as ExitFailure where error.isUnavailable {
             report("\(error)")
@@ -96,6 +94,13 @@ package final class ContinuousBackup {
             report("\(error)")
         }
     }
+
+    /// A generation of release 0.3.0 can't be copied safely while it grows. One that began while the clocks were ahead reaches no real instant.
+    private func needsSuccessor(_ manifest: FollowManifest) -> Bool {
+        manifest.roundBytes == nil || isOfFuture(manifest.since) || source.wallMilliseconds >= manifest.since + keptMilliseconds
+    }
+
+    private func isOfFuture(_ time: UInt64) -> Bool { time > source.wallMilliseconds + EntryTimes.skewMillisecondsMax }
 
     private func advance() throws {
         guard let follower = current else { return }
@@ -129,7 +134,7 @@ package final class ContinuousBackup {
             try deleteOldGenerations()
             guard let current else { throw error }
             printNow("\(current.directory) goes on, since no other generation can begin: \(error)")
-            retriesAt = source.wallMilliseconds + Self.retryMilliseconds
+            retriesAt = source.milliseconds + Self.retryMilliseconds
         }
     }
 
@@ -142,7 +147,7 @@ package final class ContinuousBackup {
         }
         let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
         try StorageMedium.operatingSystem().fileSystem.makeDirectory(directory)
-        let next: LogFollower = follower(nil, in: directory, status)
+        let next: LogFollower = try follower(nil, in: directory, status)
         try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
         for _ in 0..<Self.firstRoundsMax {
             let first: LogFollower.Progress = try next.round()
@@ -157,9 +162,10 @@ package final class ContinuousBackup {
         throw ExitFailure.unavailable("not every shard gives its log")
     }
 
-    private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
+    private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) throws -> LogFollower {
         var known: (state: [String], cluster: ClusterDescription)?
         var text: String?
+        let number: UInt64? = if let manifest { manifest.number } else { (try FollowManifest.all(in: out).last?.manifest.number ?? 0) + 1 }
         let follower: LogFollower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem()) {
             [source] status, followed in
             let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
@@ -178,6 +184,7 @@ package final class ContinuousBackup {
         }
         var download: UsersDownload = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
         follower.complete = { manifest, status in
+            manifest.number = number
             manifest.clusterFile = text
             do { try download.catchUp(with: status) } catch let error as ExitFailure where error.isUnavailable {
                 return "goes on without the last changes of users: \(error)"
@@ -201,13 +208,14 @@ package final class ContinuousBackup {
                 let later: [FollowManifest] = all[(index + 1)...].filter {
                     !damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
                 }.map(\.manifest)
-                guard let next = later.first(where: { $0.continues(own) }) else {
+                // During a pause the nodes may have come back with older files, and compacted the entries that would show it.
+                guard let next = later.first(where: { $0.continues(own) && ($0.since <= own.until || damaged.contains(path)) }) else {
                     if let current, current.manifest.since < current.manifest.until, announced.insert(path).inserted {
                         printNow("\(path) stays beyond --keep: no generation continues it, so it may be the only copy of its keys")
                     }
                     continue
                 }
-                guard max(own.until, next.since) + keptMilliseconds < source.wallMilliseconds else { continue }
+                guard max(isOfFuture(own.until) ? 0 : own.until, next.since) + keptMilliseconds < source.wallMilliseconds else { continue }
             }
             if unlink("\(path)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
             try? FileManager.default.removeItem(atPath: path)

@@ -19,9 +19,6 @@ package final class LogFollower {
     /// `followed` shards is that of another cluster.
     package typealias Describe = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
 
-    /// A stamp that is further ahead of the nodes' clocks says nothing of its entry.
-    package static let skewMillisecondsMax: UInt64 = 1_000
-
     package let directory: String
     /// As of the last round. It is on disk once `since` is set.
     package private(set) var manifest: FollowManifest
@@ -192,8 +189,8 @@ package final class LogFollower {
     /// Lets the entries count that have been fetched since the last round.
     private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
         let first: Slot = Slot(manifest.shards[index].end).next
-        if first <= log.last, log.lastStamp.rawValue > source.wallMilliseconds + Self.skewMillisecondsMax {
-            try log.add(EntryTimes.Correction(slots: first...log.last, time: manifest.until))
+        if first <= log.last, log.lastStamp.rawValue > source.wallMilliseconds + EntryTimes.skewMillisecondsMax {
+            try log.add(EntryTimes.Correction(slots: first...log.last, time: min(manifest.until, source.wallMilliseconds)))
         }
         manifest.shards[index].end = log.last.rawValue
     }

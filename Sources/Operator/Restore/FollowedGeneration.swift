@@ -34,8 +34,9 @@ package struct FollowedGeneration {
             throw ExitFailure.inputOutput("\(notes[0]); if this is a copy, copy the follower's directory again")
         }
         var found: FollowedGeneration = point == .end ? newest : try choose(point, among: all, in: path)
-        for (former, next) in zip(listed, listed.dropFirst()) where point == .end && former.manifest.since < found.manifest.since {
-            guard next.manifest.since > former.manifest.until, !next.manifest.continues(former.manifest) else { continue }
+        for (former, next) in zip(listed.prefix { $0.directory != found.directory }, listed.dropFirst()) where point == .end {
+            let overlaps: Bool = former.manifest.since...former.manifest.until ~= next.manifest.since
+            guard !overlaps, !next.manifest.continues(former.manifest) else { continue }
             notes.append(
                 "THE CLUSTER HAS BEGUN AGAIN after \(TimeText.of(former.manifest.until)), empty or restored, and this restores the later one: "
                     + "for the keys of the earlier one, use --from \(former.directory)")

@@ -1,4 +1,5 @@
 import ClusterFile
+import Foundation
 import Invariants
 import Paxos
 import Replica
@@ -18,12 +19,15 @@ enum Resharding {
         let stamps: [String: Stamp] = try tables.mapValues { try $0.position().stamp }.filter { holders.ranges[$0.key] != nil }
         let stamp: Stamp = stamps.values.max() ?? .zero
         let feeds: [ShardFeed] = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
-        var (time, libraries, progress): (UInt64, [FunctionLibrary]?, PeriodicLine) = (0, nil, PeriodicLine())
+        var times: [String: UInt64] = [:]
+        var libraries: [FunctionLibrary]?
+        var progress: PeriodicLine = PeriodicLine()
         // The newest table comes first, and gives the libraries.
         for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
             guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
             let rows: BackupRows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
-            time = max(time, rows.time)
+            times[name] = rows.time
+            try requireOneTime(times)
             // A shard that has only just begun may lack them.
             if libraries?.isEmpty ?? true { libraries = rows.libraries }
             try rows.forEachRow(in: ranges) { key, row in
@@ -36,11 +40,22 @@ enum Resharding {
                 progress.print("copies the keys of \(name) into the new shards")
             }
         }
+        let time: UInt64 = times.values.max() ?? 0
         for (shard, feed) in zip(cluster.shards, feeds) {
             let owner: ReplicaOwner = ReplicaOwner(
                 cluster: cluster.name, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name, shard: shard.id)
             try feed.finish(owner, libraries: libraries ?? [], time: time, KeyHolders.finishedTransfers(of: shard, in: cluster))
         }
+    }
+
+    /// The new shards get the latest of these times. The time of an idle shard stands still, so a time in the past does no harm.
+    private static func requireOneTime(_ times: [String: UInt64]) throws(ExitFailure) {
+        guard let latest = times.max(by: { $0.value < $1.value }), let earliest = times.min(by: { $0.value < $1.value }) else { return }
+        let lead: UInt64 = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))
+        guard lead > ClockReset.toleratedMilliseconds else { return }
+        throw .configuration(
+            "the time of \(latest.key) is \(lead / 1000) s ahead of this machine's clock and of \(earliest.key), whose keys would expire early: "
+                + "restore into the backup's own shards, send DECREE RESETCLOCK, and change the shards afterwards")
     }
 }
 

@@ -194,11 +194,14 @@ package struct RestoreSource {
         report("\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut), of \(TimeText.of(time))"))
         if point != .end, let correction = shard.times.correction(of: cut) {
             report("\(shard.name): a leader's clock was ahead, so the slots from \(correction.slots.lowerBound) on may be later than that")
-        } else if point != .end, let next = try shard.log.entry(at: cut.next),
-            shard.times.of(SlottedEntry(slot: cut.next, entry: next)) > UInt64(Date().timeIntervalSince1970 * 1000)
-                + LogFollower.skewMillisecondsMax
-        {
-            report("\(shard.name): WRITES MAY BE MISSING: a leader's clock was ahead, and slot \(cut.next) is of the future; use --before")
+        }
+        if point != .end, let entry = try shard.log.entry(at: cut.next) {
+            let next: SlottedEntry = SlottedEntry(slot: cut.next, entry: entry)
+            let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
+            if shard.times.upperBound(of: next) != nil || shard.times.of(next) > now + EntryTimes.skewMillisecondsMax {
+                report(
+                    "\(shard.name): WRITES MAY BE MISSING: a leader's clock was ahead, and slot \(cut.next) is of the future; use --before")
+            }
         }
         var flush: Slot?
         try shard.log.forEachPage(after: shard.start, through: cut) { entries in

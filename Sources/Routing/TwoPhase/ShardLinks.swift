@@ -16,7 +16,7 @@ final class ShardLinks {
     /// A prepare for a shard that is down keeps the other shards' keys locked until it is back. So a silent shard has to answer a read first.
     private static let silenceMax: TimeSpan = .milliseconds(500)
 
-    private let clock: RouterClock
+    let clock: RouterClock
     private let executor: (String) -> (any CommandExecutor)?
     private var links: [String: Link] = [:]
 

@@ -139,6 +139,9 @@ final class SpanningCommand {
                 if let setback { failed(setback) } else { finish(.outcome(result.outcome)) }
             }
         }
+        if let text = view.clockObstacle(toWriting: result.writes) {
+            return failed(.final(.failed(.unavailable(text))), releasing: attempt)
+        }
         let parts: [String: Attempt.Part] = view.parts(writing: result.writes, watched: command.watchedKeys)
         let hasWritten: Bool = !result.writes.isEmpty
         lock([:], attempt, checking: Array(parts.keys)) { [self] in

@@ -18,6 +18,8 @@ final class SpanningView: SpanningRows {
     private struct Shard {
         /// That of its first read.
         let moment: PartRead.Moment
+        /// From the sending of that read to its answer, by this node's monotonic clock.
+        let readDuring: ClosedRange<Instant>
         var premises: Premises
         var found: [Found] = []
     }
@@ -195,9 +197,14 @@ final class SpanningView: SpanningRows {
     private func ask(_ reads: [String: PartRead], orElse: @escaping () -> Void, then: @escaping (InstantRead.Answers) -> Void) {
         guard failure == nil else { return orElse() }
         readCount += reads.count
+        let askedAt: Instant = links.clock.now()
         InstantRead(links: links) { [self] in fail($0, orElse) }.ask(reads) { [self] answers in
             for (shard, answer) in answers {
-                if shards[shard] == nil { shards[shard] = Shard(moment: answer.moment, premises: Premises(time: answer.moment.time)) }
+                if shards[shard] == nil {
+                    shards[shard] = Shard(
+                        moment: answer.moment, readDuring: askedAt...max(askedAt, links.clock.now()),
+                        premises: Premises(time: answer.moment.time))
+                }
                 byteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
             }
             let text: String = "a command across shards may read \(Self.bytesMax >> 20) MiB, and this one needs more: nothing happened"
@@ -233,6 +240,20 @@ final class SpanningView: SpanningRows {
             }
             completion(isUnchanged ? nil : .conflict)
         }
+    }
+
+    /// A run takes expiry times from one shard to another. A shard whose time is ahead would drop such a key at once.
+    func clockObstacle(toWriting writes: [AnyWrite]) -> String? {
+        guard shards.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
+        func lead(_ shard: Shard, over instant: Instant) -> Double { Double(shard.moment.time) - Double(instant.nanoseconds) / 1e6 }
+        let all: [(name: String, least: Double, most: Double)] = shards.sorted { $0.key < $1.key }.map {
+            ($0, lead($1, over: $1.readDuring.upperBound), lead($1, over: $1.readDuring.lowerBound))
+        }
+        guard let ahead = all.max(by: { $0.least < $1.least }), let behind = all.min(by: { $0.most < $1.most }),
+            ahead.least - behind.most > Double(ClockReset.toleratedMilliseconds)
+        else { return nil }
+        return
+            "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"
     }
 
     /// What each shard has to prepare. Every key that is written has been read.

@@ -81,7 +81,7 @@ struct SimulatedFollower {
             simulation: simulation, manifest: follower.manifest, directory: Self.directory, cluster: known, medium: medium)
         if !program.run.isRestored, let problem = try survivors.problem() { try program.fail(problem) }
         for (time, applied) in rounds.suffix(1) + rounds.prefix(1) {
-            let point: RestorePoint = .until(time + LogFollower.skewMillisecondsMax)
+            let point: RestorePoint = .until(time + EntryTimes.skewMillisecondsMax)
             for (name, end) in try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium) {
                 let least: Slot = needed(applied)[simulation.ordinal(of: ShardID(name: name))]
                 try program.expect(end >= least, "instants: \(point) ends \(name) at \(end), and \(least) was applied before")

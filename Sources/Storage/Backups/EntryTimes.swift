@@ -11,18 +11,40 @@ package struct EntryTimes {
         package init(slots: ClosedRange<Slot>, time: UInt64) { (self.slots, self.time) = (slots, time) }
     }
 
+    /// A stamp that is further ahead of the nodes' clocks says nothing of its entry.
+    package static let skewMillisecondsMax: UInt64 = 1_000
+
     /// Ascending.
-    let corrections: [Correction]
+    private let corrections: [Correction]
+    /// For each correction, the earliest time of it and all later ones.
+    private let earliestTimes: [UInt64]
+
+    init(corrections: [Correction]) {
+        self.corrections = corrections
+        earliestTimes = corrections.reversed().reduce(into: []) { $0.append(min($1.time, $0.last ?? .max)) }.reversed()
+    }
 
     package func correction(of slot: Slot) -> Correction? {
+        corrections.prefix(count(upTo: slot)).last.flatMap { $0.slots.contains(slot) ? $0 : nil }
+    }
+
+    /// The number of corrections that begin at this slot or before it.
+    private func count(upTo slot: Slot) -> Int {
         var (low, high): (Int, Int) = (0, corrections.count)
         while low < high {
             let middle: Int = (low + high) / 2
             if corrections[middle].slots.lowerBound <= slot { low = middle + 1 } else { high = middle }
         }
-        return low > 0 && corrections[low - 1].slots.contains(slot) ? corrections[low - 1] : nil
+        return low
+    }
+
+    /// Nil unless the entry was fetched while the nodes' clocks were ahead. Then it was written at some time before the result.
+    package func upperBound(of row: SlottedEntry) -> UInt64? {
+        let time: UInt64 = correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
+        guard let later = earliestTimes.dropFirst(count(upTo: row.slot)).first else { return nil }
+        return time > later && time - later > Self.skewMillisecondsMax ? later : nil
     }
 
     /// In milliseconds since 1970.
-    package func of(_ row: SlottedEntry) -> UInt64 { correction(of: row.slot)?.time ?? row.entry.stamp.rawValue }
+    package func of(_ row: SlottedEntry) -> UInt64 { upperBound(of: row) ?? correction(of: row.slot)?.time ?? row.entry.stamp.rawValue }
 }

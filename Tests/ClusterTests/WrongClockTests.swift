@@ -1,0 +1,74 @@
+import Foundation
+import Processes
+import RESP
+import Testing
+
+extension ClusterTests {
+    @Suite("loses nothing to a clock that was ahead", .serialized, .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
+    struct WrongClocks {
+        @Test(.timeLimit(.minutes(3))) func noTTLGoesBetweenShardsOfDifferentTimes() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
+                try cluster.startAhead()
+                cluster.insist("SET", "a", "1", "EX", "600")
+                cluster.kill(cluster.nodes)
+                try cluster.startAll()
+                cluster.insist("SET", "x", "1", "EX", "600")
+                cluster.insist("MSET", "a2", "1", "x2", "1")
+                let renamed = try RESPClient.ask(cluster.nodes[0].client, ["RENAME", "x", "b"])
+                cluster.expect(renamed.shown.contains("RESETCLOCK") && cluster.insist("GET", "x").text == "1", "RENAME: \(renamed.shown)")
+
+                let (saved, single) = (cluster.directory + "/saved", cluster.directory + "/single.yaml")
+                try cluster.succeed("backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", saved)
+                try cluster.writeConfiguration(shards: "  all: { keys: \"*\" }", to: single)
+                let said = try cluster.decree(["restore", "--from", saved, "--config", single, "--out", saved + ".one"], endsWith: 78)
+                cluster.expect(said.contains("RESETCLOCK"), "the restore says: \(said)")
+
+                cluster.insist("DECREE", "RESETCLOCK")
+                cluster.insist("RENAME", "x", "b")
+                cluster.expect(cluster.insist("GET", "b").text == "1", "the renamed key is gone")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+        func aGenerationOfTheFutureHidesNoLaterOne() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+                try cluster.startAhead()
+                let follower = try cluster.startFollower()
+                defer { _ = follower.killAndWait() }
+                cluster.kill(cluster.nodes)
+                try cluster.startAll()
+                guard Deadline(60).wait(until: { cluster.generations.count == 2 }) else {
+                    return cluster.fail("no other generation begins")
+                }
+                cluster.insist("SET", "late", "1")
+                let (present, now) = (cluster.generations[0], Date().timeIntervalSince1970)
+                cluster.expect(Deadline(60).wait { followedUntil(present) > now }, "the follower does not keep up")
+                _ = follower.killAndWait()
+                let said = try cluster.succeed("restore", "--from", cluster.followed, "--out", cluster.followed + ".out")
+                let found = try cluster.succeed("sql", cluster.followed + ".out", "SELECT key FROM strings")
+                cluster.expect(found == "late\n" && !said.contains("BEGUN AGAIN"), "the restore has \(found), and says: \(said)")
+            }
+        }
+    }
+}
+
+extension Cluster {
+    /// Starts all nodes with wall clocks that are two days ahead.
+    fileprivate func startAhead() throws {
+        let source = """
+            #include <sys/syscall.h>
+            #include <time.h>
+            #include <unistd.h>
+            int clock_gettime(clockid_t clock, struct timespec *time) {
+                if (syscall(SYS_clock_gettime, clock, time) != 0) return -1;
+                time->tv_sec += clock == CLOCK_REALTIME ? 2 * 24 * 3600 : 0;
+                return 0;
+            }
+            """
+        let library = directory + "/ahead.so"
+        try source.write(toFile: library + ".c", atomically: true, encoding: .utf8)
+        let build = try Program.run(["cc", "-shared", "-fPIC", "-o", library, library + ".c"])
+        guard build.ending == .exited(0) else { throw HarnessFailure(description: "cc: \(build.output)") }
+        for node in nodes { try start(node, with: ["env", "LD_PRELOAD=\(library)"] + command(node)) }
+    }
+}
