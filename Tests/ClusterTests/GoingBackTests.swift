@@ -267,7 +267,7 @@ extension ClusterTests {
 /// In seconds since 1970.
 func followedUntil(_ directory: String) -> Double {
     struct Manifest: Decodable { let until: Double }
-    let files = (["."] + ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? [])).compactMap {
+    let files = ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).compactMap {
         FileManager.default.contents(atPath: "\(directory)/\($0)/follow.json")
     }
     return files.compactMap { try? JSONDecoder().decode(Manifest.self, from: $0).until / 1000 }.max() ?? 0

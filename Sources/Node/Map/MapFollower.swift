@@ -1,6 +1,5 @@
 import ClusterFile
 import Logging
-import NIOCore
 import Paxos
 import Sharding
 import Transport
@@ -133,9 +132,6 @@ actor MapFollower {
 
     private func called(by caller: UnknownCaller) async {
         guard let second = SecondCluster(shownBy: caller, configuration, ledgers: parts.storage.openedLedgers) else { return }
-        if configuration.cluster.nodes.count > 1 {
-            guard let status = try? await runtime.report().get().status, SecondCluster.hasFirstMember(status) else { return }
-        }
         // A new node may have got this cluster's own map before this node has. Without an answer, the next call decides.
         let map: ClusterMap?
         do throws(ExitFailure) { map = try await table.read() } catch { return }

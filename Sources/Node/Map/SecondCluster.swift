@@ -29,14 +29,15 @@ struct SecondCluster {
             guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
                 return nil
             }
+            guard Self.hasFirstMember(in: configuration.directory) else { return nil }
         }
         self.configuration = configuration
         self.caller = caller
     }
 
     /// Only the ledgers of first members say whether their groups were restored. A node that has joined later has founded nothing.
-    static func hasFirstMember(_ status: StatusDocument) -> Bool {
-        status.shards.contains { $0.hasReplica && $0.role != "stranger" && $0.configuration <= 1 }
+    private static func hasFirstMember(in directory: String) -> Bool {
+        ((try? ReplicaPaths.all(in: directory)) ?? []).contains { (try? StoredReplica(directory: $0))?.isFirstMember == true }
     }
 
     /// A removed node counts too.

@@ -22,8 +22,6 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     var cluster: String
     var version: String
-    /// Counts the generations of a directory, since the clocks may have been ahead when one began. Nil from release 0.3.0.
-    var number: UInt64?
     /// The generation reaches every instant between these two, in milliseconds since 1970.
     package var since: UInt64 = 0
     package var until: UInt64 = 0
@@ -72,12 +70,12 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             guard FileManager.default.fileExists(atPath: "\(path)/\(name)") else { continue }
             guard let data = FileManager.default.contents(atPath: "\(path)/\(name)"),
                 let manifest = try? JSONDecoder().decode(FollowManifest.self, from: data), manifest.since <= manifest.until,
-                manifest.until < Int64.max, manifest.roundBytes ?? 0 < Int64.max, manifest.number ?? 0 < Int64.max,
+                manifest.until < Int64.max, manifest.roundBytes ?? 0 < Int64.max,
                 manifest.shards.allSatisfy({ !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max })
             else { throw .configuration("\(path)/\(name) is no description that this decree can read: move that directory away") }
             all.append((path, manifest))
         }
-        return all.sorted { ($0.manifest.number ?? 0, $0.manifest.since) < ($1.manifest.number ?? 0, $1.manifest.since) }
+        return all.sorted { $0.manifest.since < $1.manifest.since }
     }
 
     /// Durable on return, and with it the names of the other files.

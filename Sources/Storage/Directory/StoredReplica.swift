@@ -40,6 +40,9 @@ package struct StoredReplica: Sendable {
         (hasKeys, genesis) = (hasJoined && !identity.replica.incarnation.isWitness, hasJoined ? members : [])
     }
 
+    /// Whether it has bootstrapped its group, and still votes.
+    package var isFirstMember: Bool { genesis.contains { $0.life == voter } }
+
     package var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
 
     package func nodeNames() throws(StorageError) -> [NodeID: String] {
