@@ -220,6 +220,12 @@ final class KeyExpiry {
         return true
     }
 
+    /// A coordinator counts TTLs from the time of the rows that it reads. The log's time may be old, and a new leader soon learns the group's.
+    func hasTime(for query: Query) -> Bool {
+        guard case .part(let part) = query, part.wantsRows else { return true }
+        return time != nil
+    }
+
     /// A read waits until the log has reached the group's time.
     func logTimeForRead() { if let time, term.loggedTime < time { log(time) } }
 

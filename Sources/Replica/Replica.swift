@@ -179,6 +179,7 @@ final class Replica {
     func read(_ query: Query, for id: QueryID) {
         guard reads.count < limits.readsMax else { return refuseAsBusy(.client(id)) }
         guard let ballot = status.leads, status.isReadable else { return onAnswer(.readRefused(id, notLeader)) }
+        guard expiry.hasTime(for: query) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
         let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot)
         expiry.clientRequested(at: read.arrivedAt)
         // A follower may have acknowledged a write that is chosen, but is not durable here yet and therefore not applied.

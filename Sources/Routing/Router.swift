@@ -14,8 +14,14 @@ package struct RouterClock {
     let now: () -> Instant
     /// Calls its argument once so much time has passed.
     let later: (TimeSpan, @escaping () -> Void) -> Void
+    /// The wall clock, since 1970.
+    let wallMilliseconds: () -> UInt64
 
-    package init(now: @escaping () -> Instant, later: @escaping (TimeSpan, @escaping () -> Void) -> Void) {
+    package init(
+        wallMilliseconds: @escaping () -> UInt64 = { 0 }, now: @escaping () -> Instant,
+        later: @escaping (TimeSpan, @escaping () -> Void) -> Void
+    ) {
+        self.wallMilliseconds = wallMilliseconds
         self.now = now
         self.later = later
     }

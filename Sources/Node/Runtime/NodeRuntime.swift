@@ -38,6 +38,7 @@ final class NodeRuntime {
         let router = Router(
             cluster: cluster, shards: host.executors, describer: describer, random: { UInt64.random(in: .min ... .max) },
             clock: RouterClock(
+                wallMilliseconds: { WallClock.microseconds() / 1000 },
                 now: { BootClock.now },
                 later: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
         router.host = host

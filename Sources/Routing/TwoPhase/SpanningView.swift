@@ -242,15 +242,17 @@ final class SpanningView: SpanningRows {
         }
     }
 
-    /// A run takes expiry times from one shard to another. A shard whose time is ahead would drop such a key at once.
+    /// A run takes expiry times from one shard to another. A shard whose time is ahead would drop such a key at once. A time that is
+    /// behind the wall clock does not count, since no reset cures it.
     func clockObstacle(toWriting writes: [AnyWrite]) -> String? {
         guard shards.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
-        func lead(_ shard: Shard, over instant: Instant) -> Double { Double(shard.moment.time) - Double(instant.nanoseconds) / 1e6 }
+        func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
         let all: [(name: String, least: Double, most: Double)] = shards.sorted { $0.key < $1.key }.map {
-            ($0, lead($1, over: $1.readDuring.upperBound), lead($1, over: $1.readDuring.lowerBound))
+            ($0, lead(of: $1.moment.time, over: $1.readDuring.upperBound), lead(of: $1.moment.time, over: $1.readDuring.lowerBound))
         }
+        let wall: Double = lead(of: links.clock.wallMilliseconds(), over: links.clock.now())
         guard let ahead = all.max(by: { $0.least < $1.least }), let behind = all.min(by: { $0.most < $1.most }),
-            ahead.least - behind.most > Double(ClockReset.toleratedMilliseconds)
+            ahead.least - max(behind.most, wall) > Double(ClockReset.toleratedMilliseconds)
         else { return nil }
         return
             "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"

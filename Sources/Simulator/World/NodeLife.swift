@@ -70,6 +70,7 @@ final class NodeLife {
             cluster: map, shards: host?.executors ?? shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),
             random: { [unowned node] in node.random.next() },
             clock: RouterClock(
+                wallMilliseconds: { [unowned node] in UInt64(clamping: node.wallClockMicroseconds / 1000) },
                 now: { [unowned node] in node.clock.local(node.simulation.now) },
                 later: { [unowned self] time, body in simulation.after(time) { [weak self] in self?.perform(body) } }))
         anyRouter = router
