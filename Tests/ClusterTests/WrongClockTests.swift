@@ -33,17 +33,14 @@ extension ClusterTests {
         func aGenerationOfTheFutureHidesNoLaterOne() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
                 try cluster.startAhead()
-                let follower = try cluster.startFollower()
-                defer { _ = follower.killAndWait() }
+                _ = try cluster.startFollower().killAndWait()
+                let (future, aside) = (cluster.generations[0], cluster.directory + "/aside")
+                try FileManager.default.moveItem(atPath: future, toPath: aside)
                 cluster.kill(cluster.nodes)
                 try cluster.startAll()
-                guard Deadline(60).wait(until: { cluster.generations.count == 2 }) else {
-                    return cluster.fail("no other generation begins")
-                }
                 cluster.insist("SET", "late", "1")
-                let (present, now) = (cluster.generations[0], Date().timeIntervalSince1970)
-                cluster.expect(Deadline(60).wait { followedUntil(present) > now }, "the follower does not keep up")
-                _ = follower.killAndWait()
+                _ = try cluster.startFollower().killAndWait()
+                try FileManager.default.moveItem(atPath: aside, toPath: future)
                 let said = try cluster.succeed("restore", "--from", cluster.followed, "--out", cluster.followed + ".out")
                 let found = try cluster.succeed("sql", cluster.followed + ".out", "SELECT key FROM strings")
                 cluster.expect(found == "late\n" && !said.contains("BEGUN AGAIN"), "the restore has \(found), and says: \(said)")

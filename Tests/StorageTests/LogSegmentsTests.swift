@@ -39,6 +39,10 @@ import Testing
         let times = try written.times()
         #expect(all.map(times.of) == [5_000, 8_000, 8_000, 8_000])
         #expect(all.map(times.upperBound) == [nil, 8_000, 8_000, nil])
+
+        // The same notes come of clocks that were behind for a moment. Their log goes on without a correction.
+        try written.append(entries(5...5, stamp: 91_000))
+        #expect(try all.map(written.times().of) == [5_000, 90_000, 89_000, 8_000])
     }
 
     @Test func aFollowerThatStartsAgainReplacesWhatDidNotCount() throws {

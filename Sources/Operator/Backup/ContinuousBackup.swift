@@ -23,6 +23,7 @@ package final class ContinuousBackup {
     private var damaged: Set<String> = []
     /// Generations of which a line has said that they stay.
     private var announced: Set<String> = []
+    private var isFutureReported: Bool = false
 
     private static let notingMilliseconds: Int64 = 10_000
     private static let retryMilliseconds: Int64 = 600_000
@@ -69,7 +70,7 @@ package final class ContinuousBackup {
                 "\(out) follows cluster \(manifest.cluster), and this is \(status.cluster): name another directory")
         }
         guard manifest.isAbandoned != true else { return }
-        current = try follower(manifest, in: directory, status)
+        current = follower(manifest, in: directory, status)
         guard !endIfDamaged() else { return }
         printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
     }
@@ -84,6 +85,7 @@ package final class ContinuousBackup {
             }
             guard let current, progress == .current else { return }
             report(nil)
+            reportIfOfFuture(current)
             guard source.milliseconds >= notesAt, !endIfDamaged() else { return }
             notesAt = source.milliseconds + Self.notingMilliseconds
             source.noteBackup(until: current.manifest.until, in: current.status)
@@ -95,12 +97,19 @@ package final class ContinuousBackup {
         }
     }
 
-    /// A generation of release 0.3.0 can't be copied safely while it grows. One that began while the clocks were ahead reaches no real instant.
+    /// A generation of release 0.3.0 can't be copied safely while it grows.
     private func needsSuccessor(_ manifest: FollowManifest) -> Bool {
-        manifest.roundBytes == nil || isOfFuture(manifest.since) || source.wallMilliseconds >= manifest.since + keptMilliseconds
+        manifest.roundBytes == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
     }
 
-    private func isOfFuture(_ time: UInt64) -> Bool { time > source.wallMilliseconds + EntryTimes.skewMillisecondsMax }
+    /// The follower can't tell whether the clocks were ahead then, or are behind now. In the second case a successor would claim wrong instants.
+    private func reportIfOfFuture(_ generation: LogFollower) {
+        let isOfFuture: Bool = generation.manifest.since > source.wallMilliseconds + EntryTimes.skewMillisecondsMax
+        guard isOfFuture, !exchange(&isFutureReported, with: true) else { return }
+        printNow(
+            "\(generation.directory) has begun in the future of the nodes' clocks, so --until reaches nothing of it: "
+                + "if the clocks are right now, follow into a new directory")
+    }
 
     private func advance() throws {
         guard let follower = current else { return }
@@ -147,7 +156,7 @@ package final class ContinuousBackup {
         }
         let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
         try StorageMedium.operatingSystem().fileSystem.makeDirectory(directory)
-        let next: LogFollower = try follower(nil, in: directory, status)
+        let next: LogFollower = follower(nil, in: directory, status)
         try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
         for _ in 0..<Self.firstRoundsMax {
             let first: LogFollower.Progress = try next.round()
@@ -162,10 +171,9 @@ package final class ContinuousBackup {
         throw ExitFailure.unavailable("not every shard gives its log")
     }
 
-    private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) throws -> LogFollower {
+    private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
         var known: (state: [String], cluster: ClusterDescription)?
         var text: String?
-        let number: UInt64? = if let manifest { manifest.number } else { (try FollowManifest.all(in: out).last?.manifest.number ?? 0) + 1 }
         let follower: LogFollower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem()) {
             [source] status, followed in
             let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
@@ -184,7 +192,6 @@ package final class ContinuousBackup {
         }
         var download: UsersDownload = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
         follower.complete = { manifest, status in
-            manifest.number = number
             manifest.clusterFile = text
             do { try download.catchUp(with: status) } catch let error as ExitFailure where error.isUnavailable {
                 return "goes on without the last changes of users: \(error)"
@@ -215,7 +222,7 @@ package final class ContinuousBackup {
                     }
                     continue
                 }
-                guard max(isOfFuture(own.until) ? 0 : own.until, next.since) + keptMilliseconds < source.wallMilliseconds else { continue }
+                guard max(own.until, next.since) + keptMilliseconds < source.wallMilliseconds else { continue }
             }
             if unlink("\(path)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
             try? FileManager.default.removeItem(atPath: path)

@@ -75,7 +75,19 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             else { throw .configuration("\(path)/\(name) is no description that this decree can read: move that directory away") }
             all.append((path, manifest))
         }
-        return all.sorted { $0.manifest.since < $1.manifest.since }
+        // One that began while the clocks were ahead has too late a time. Slots give the order, unless the nodes have used them again.
+        return all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
+            let first: Int = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
+            ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
+        }
+    }
+
+    /// Whether the other one continues this one, from newer snapshots.
+    private func begins(before other: FollowManifest) -> Bool {
+        let slots: [(own: UInt64, other: UInt64)] = shards.filter { $0.genesis != nil }.compactMap { own in
+            other.shards.first { $0.name == own.name && $0.genesis == own.genesis }.map { (own.slot, $0.slot) }
+        }
+        return other.continues(self) && slots.allSatisfy { $0.own <= $0.other } && slots.contains { $0.own < $0.other }
     }
 
     /// Durable on return, and with it the names of the other files.

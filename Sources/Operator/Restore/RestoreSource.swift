@@ -189,20 +189,27 @@ package struct RestoreSource {
         return incomplete
     }
 
+    private func describeWrongClocks(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
+        func row(_ slot: Slot) throws(StorageError) -> SlottedEntry? {
+            try shard.log.entry(at: slot).map { SlottedEntry(slot: slot, entry: $0) }
+        }
+        if let correction = shard.times.correction(of: cut) {
+            report("\(shard.name): a leader's clock was ahead, so the slots from \(correction.slots.lowerBound) on may be later than that")
+        }
+        if let last = try row(cut), shard.times.of(last) != last.entry.stamp.rawValue, shard.times.correction(of: cut) == nil {
+            report("\(shard.name): the clocks have gone back, so slot \(cut) and some before it may be later than that")
+        }
+        guard let next = try row(cut.next) else { return }
+        let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
+        if shard.times.upperBound(of: next) != nil || shard.times.of(next) > now + EntryTimes.skewMillisecondsMax {
+            report("\(shard.name): WRITES MAY BE MISSING: a leader's clock may have been ahead at slot \(cut.next); if so, use --before")
+        }
+    }
+
     private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
         let time: UInt64 = max(shard.time, try shard.log.entry(at: cut).map { shard.times.of(SlottedEntry(slot: cut, entry: $0)) } ?? 0)
         report("\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut), of \(TimeText.of(time))"))
-        if point != .end, let correction = shard.times.correction(of: cut) {
-            report("\(shard.name): a leader's clock was ahead, so the slots from \(correction.slots.lowerBound) on may be later than that")
-        }
-        if point != .end, let entry = try shard.log.entry(at: cut.next) {
-            let next: SlottedEntry = SlottedEntry(slot: cut.next, entry: entry)
-            let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
-            if shard.times.upperBound(of: next) != nil || shard.times.of(next) > now + EntryTimes.skewMillisecondsMax {
-                report(
-                    "\(shard.name): WRITES MAY BE MISSING: a leader's clock was ahead, and slot \(cut.next) is of the future; use --before")
-            }
-        }
+        if point != .end { try describeWrongClocks(shard, at: cut, report) }
         var flush: Slot?
         try shard.log.forEachPage(after: shard.start, through: cut) { entries in
             flush = entries.last { shard.times.of($0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush

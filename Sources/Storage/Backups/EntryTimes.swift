@@ -18,9 +18,12 @@ package struct EntryTimes {
     private let corrections: [Correction]
     /// For each correction, the earliest time of it and all later ones.
     private let earliestTimes: [UInt64]
+    /// The stamps were still ahead of the clocks at the log's end. Otherwise the clocks may have been behind for a while, and not ahead.
+    private let endsAhead: Bool
 
-    init(corrections: [Correction]) {
+    init(corrections: [Correction], logEnd: Slot) {
         self.corrections = corrections
+        endsAhead = corrections.last.map { $0.slots.upperBound >= logEnd } ?? false
         earliestTimes = corrections.reversed().reduce(into: []) { $0.append(min($1.time, $0.last ?? .max)) }.reversed()
     }
 
@@ -38,7 +41,7 @@ package struct EntryTimes {
         return low
     }
 
-    /// Nil unless the entry was fetched while the nodes' clocks were ahead. Then it was written at some time before the result.
+    /// Nil unless the nodes' clocks have gone back since the entry was fetched. If they are right since, it was written before the result.
     package func upperBound(of row: SlottedEntry) -> UInt64? {
         let time: UInt64 = correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
         guard let later = earliestTimes.dropFirst(count(upTo: row.slot)).first else { return nil }
@@ -46,5 +49,7 @@ package struct EntryTimes {
     }
 
     /// In milliseconds since 1970.
-    package func of(_ row: SlottedEntry) -> UInt64 { upperBound(of: row) ?? correction(of: row.slot)?.time ?? row.entry.stamp.rawValue }
+    package func of(_ row: SlottedEntry) -> UInt64 {
+        (endsAhead ? upperBound(of: row) : nil) ?? correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
+    }
 }
