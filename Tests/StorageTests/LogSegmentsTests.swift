@@ -36,13 +36,12 @@ import Testing
         try written.append(all)
         try written.add(EntryTimes.Correction(slots: Slot(3)...Slot(3), time: 89_000))
         try written.add(EntryTimes.Correction(slots: Slot(4)...Slot(4), time: 8_000))
-        let times = try written.times()
-        #expect(all.map(times.of) == [5_000, 8_000, 8_000, 8_000])
+        var times = try written.times()
         #expect(all.map(times.upperBound) == [nil, 8_000, 8_000, nil])
-
-        // The same notes come of clocks that were behind for a moment. Their log goes on without a correction.
-        try written.append(entries(5...5, stamp: 91_000))
-        #expect(try all.map(written.times().of) == [5_000, 90_000, 89_000, 8_000])
+        // The same notes come of clocks that were behind for a moment.
+        #expect(all.map(times.of) == [5_000, 90_000, 89_000, 8_000])
+        times.endsAhead = true
+        #expect(all.map(times.of) == [5_000, 8_000, 8_000, 8_000])
     }
 
     @Test func aFollowerThatStartsAgainReplacesWhatDidNotCount() throws {

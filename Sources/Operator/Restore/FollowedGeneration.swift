@@ -112,7 +112,7 @@ package struct FollowedGeneration {
                 try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
             }
             let log: BackupLog = manifest.log(of: shard, in: directory, medium)
-            all.append(try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since))
+            all.append(try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since, followedUntil: manifest.until))
         }
         return all
     }

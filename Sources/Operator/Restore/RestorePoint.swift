@@ -15,9 +15,13 @@ package struct LoggedShard {
     let time: UInt64
     let times: EntryTimes
 
-    /// `takenBy` is a time at which the table is known to have existed.
-    init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max) throws(StorageError) {
-        (self.name, self.table, self.log, times) = (name, table, log, try log.times())
+    /// `takenBy` is a time at which the table is known to have existed. `followedUntil` is that of a follower's last round.
+    init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil) throws(StorageError) {
+        var times: EntryTimes = try log.times()
+        if let followedUntil, let last = try log.entry(at: log.last) {
+            times.endsAhead = last.stamp.rawValue > followedUntil + EntryTimes.skewMillisecondsMax
+        }
+        (self.name, self.table, self.log, self.times) = (name, table, log, times)
         let (slot, stamp, _) = try table.position()
         guard log.start <= slot, slot <= log.last else {
             throw StorageError(

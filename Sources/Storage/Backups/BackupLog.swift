@@ -84,15 +84,15 @@ package final class BackupLog {
     }
 
     package func times() throws(StorageError) -> EntryTimes {
-        if let segments { return EntryTimes(corrections: try segments.corrections(through: last), logEnd: last) }
-        guard try medium.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: [], logEnd: last) }
+        if let segments { return EntryTimes(corrections: try segments.corrections(through: last)) }
+        guard try medium.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
         let connection: Connection = try connect()
         return try stored(path) { () throws(SQLiteError) in
-            guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: [], logEnd: last) }
+            guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: []) }
             return EntryTimes(
                 corrections: try connection.rows("SELECT first_slot, last_slot, time FROM corrected_times ORDER BY first_slot") {
                     EntryTimes.Correction(slots: Slot($0.unsigned(0))...Slot(max($0.unsigned(0), $0.unsigned(1))), time: $0.unsigned(2))
-                }, logEnd: last)
+                })
         }
     }
 

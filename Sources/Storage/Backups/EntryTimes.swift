@@ -18,12 +18,11 @@ package struct EntryTimes {
     private let corrections: [Correction]
     /// For each correction, the earliest time of it and all later ones.
     private let earliestTimes: [UInt64]
-    /// The stamps were still ahead of the clocks at the log's end. Otherwise the clocks may have been behind for a while, and not ahead.
-    private let endsAhead: Bool
+    /// The last stamp was still ahead of the clocks in the follower's last round. Otherwise they may have been behind for a while, and not ahead.
+    package var endsAhead: Bool = false
 
-    init(corrections: [Correction], logEnd: Slot) {
+    init(corrections: [Correction]) {
         self.corrections = corrections
-        endsAhead = corrections.last.map { $0.slots.upperBound >= logEnd } ?? false
         earliestTimes = corrections.reversed().reduce(into: []) { $0.append(min($1.time, $0.last ?? .max)) }.reversed()
     }
 
