@@ -27,8 +27,17 @@ let asn1 = Target.Dependency.product(name: "SwiftASN1", package: "swift-asn1")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
 
-func library(_ name: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
-    .target(name: name, dependencies: dependencies, resources: resources, swiftSettings: strict)
+/// A target has the name of its folder. The folder above is its layer: docs/architecture.md.
+func name(of path: String) -> String {
+    String(path.drop { $0 != "/" }.dropFirst())
+}
+
+func library(_ path: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
+    .target(name: name(of: path), dependencies: dependencies, path: "Sources/" + path, resources: resources, swiftSettings: strict)
+}
+
+func program(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
+    .executableTarget(name: name(of: path), dependencies: dependencies, path: "Sources/" + path, swiftSettings: strict)
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
@@ -55,46 +64,46 @@ let package = Package(
     ],
     targets: [
         // Imports point one way, downwards: this list is the order.
-        library("Invariants"),
-        library("Randomness"),
-        library("Hashing"),
-        library("Processes"),
-        library("RESP", [nioCore]),
-        library("Measurements"),
-        library("Paxos", ["Invariants", "Hashing", collections]),
-        library("Rows", ["Hashing"]),
-        library("RDB", ["Rows", "RESP"]),
-        library("Commands", ["Randomness", "Hashing", "RESP", "Rows", "RDB"]),
-        library("ShardState", ["Invariants", "Randomness", "Hashing", "RESP", "Rows", "Commands"]),
-        library("Sharding", ["Invariants", "Paxos", "Hashing"]),
-        library("Wire", ["Invariants", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
-        library("Replica", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", collections]),
-        library("Routing", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections]),
-        .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-        library("SQLite", ["CSQLite"]),
-        library("Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
+        library("Support/Invariants"),
+        library("Support/Randomness"),
+        library("Support/Hashing"),
+        library("Support/Processes"),
+        library("Network/RESP", [nioCore]),
+        library("Support/Measurements"),
+        library("Consensus/Paxos", ["Invariants", "Hashing", collections]),
+        library("Data/Rows", ["Hashing"]),
+        library("Data/RDB", ["Rows", "RESP"]),
+        library("Data/Commands", ["Randomness", "Hashing", "RESP", "Rows", "RDB"]),
+        library("Data/ShardState", ["Invariants", "Randomness", "Hashing", "RESP", "Rows", "Commands"]),
+        library("Consensus/Sharding", ["Invariants", "Paxos", "Hashing"]),
+        library("Network/Wire", ["Invariants", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
+        library("Consensus/Replica", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", collections]),
+        library("Server/Routing", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections]),
+        .systemLibrary(name: "CSQLite", path: "Sources/Disk/CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
+        library("Disk/SQLite", ["CSQLite"]),
+        library("Disk/Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
         library(
-            "Storage",
+            "Disk/Storage",
             [
                 "Invariants", "Measurements", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Replica", "SQLite", "Migrations",
                 collections, heap,
             ]),
-        library("Loops", [nioCore, nioPosix]),
-        library("Sockets", ["Sharding", nioCore, nioPosix]),
-        library("Encryption", ["Sharding", crypto, nioCore, nioSSL, x509, asn1]),
+        library("Support/Loops", [nioCore, nioPosix]),
+        library("Network/Sockets", ["Sharding", nioCore, nioPosix]),
+        library("Network/Encryption", ["Sharding", crypto, nioCore, nioSSL, x509, asn1]),
         library(
-            "Transport",
+            "Network/Transport",
             [
                 "Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore,
                 nioPosix,
             ]),
         // Lua comes from the system, and is linked into the program.
-        .target(name: "CLua", linkerSettings: [.linkedLibrary(":liblua5.1.a"), .linkedLibrary("m")]),
+        .target(name: "CLua", path: "Sources/Data/CLua", linkerSettings: [.linkedLibrary(":liblua5.1.a"), .linkedLibrary("m")]),
         library(
-            "Scripting",
+            "Data/Scripting",
             ["CLua", "Hashing", "RESP", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections, nioCore]),
         library(
-            "Gateway",
+            "Server/Gateway",
             [
                 "Invariants", "Scripting", "Hashing", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "Rows", "Commands",
                 "ShardState",
@@ -103,11 +112,11 @@ let package = Package(
                 crypto,
                 nioCore, nioPosix,
             ]),
-        library("HTTP", ["Sharding", "Sockets", nioCore, nioPosix, nioHTTP]),
-        library("StatusPage", resources: [.embedInCode("files")]),
-        library("ClusterFile", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Gateway", yams]),
+        library("Network/HTTP", ["Sharding", "Sockets", nioCore, nioPosix, nioHTTP]),
+        library("Server/StatusPage", resources: [.embedInCode("files")]),
+        library("Server/ClusterFile", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Gateway", yams]),
         library(
-            "Node",
+            "Server/Node",
             [
                 "Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage",
                 "Sockets",
@@ -116,25 +125,26 @@ let package = Package(
                 nioCore, nioPosix, logging,
             ]),
         library(
-            "Operator",
+            "Tools/Operator",
             [
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
                 "RDB", "Hashing", "Gateway", "Replica", "Invariants",
                 nioCore, nioPosix, nioSSL,
             ]),
         // The only target with a public interface.
-        library("Decree", ["Rows", "Commands", "ShardState", "Sharding", "Replica", "Gateway", "ClusterFile", "Node", logging, lifecycle]),
-        // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
-        .systemLibrary(name: "CEpoll"),
-        library("Bench", ["Randomness", "Processes", "RESP", "CEpoll", collections, arguments]),
-        .executableTarget(
-            name: "DecreeCLI", dependencies: ["ClusterFile", "Node", "Operator", "Paxos", "RDB", "Bench", arguments], swiftSettings: strict),
-        library("Linearizability"),
-        library("Fuzzing", ["Randomness"]),
-        library("FaultVFS", ["Randomness", "CSQLite"]),
-        .target(name: "CFiber"),
         library(
-            "Simulator",
+            "Server/Decree",
+            ["Rows", "Commands", "ShardState", "Sharding", "Replica", "Gateway", "ClusterFile", "Node", logging, lifecycle]),
+        // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
+        .systemLibrary(name: "CEpoll", path: "Sources/Tools/CEpoll"),
+        library("Tools/Bench", ["Randomness", "Processes", "RESP", "CEpoll", collections, arguments]),
+        program("Tools/DecreeCLI", ["ClusterFile", "Node", "Operator", "Paxos", "RDB", "Bench", arguments]),
+        library("Verification/Linearizability"),
+        library("Verification/Fuzzing", ["Randomness"]),
+        library("Verification/FaultVFS", ["Randomness", "CSQLite"]),
+        .target(name: "CFiber", path: "Sources/Verification/CFiber"),
+        library(
+            "Verification/Simulator",
             [
                 "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage",
                 "FaultVFS",
@@ -142,9 +152,9 @@ let package = Package(
                 "ClusterFile",
                 heap, nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        .executableTarget(name: "decree-simulate", dependencies: ["Simulator", "Processes", arguments], swiftSettings: strict),
-        library("Explorer", ["Invariants", "Paxos", "Rows", "Commands", "ShardState"]),
-        .executableTarget(name: "decree-explore", dependencies: ["Explorer", arguments], swiftSettings: strict),
+        program("Verification/decree-simulate", ["Simulator", "Processes", arguments]),
+        library("Verification/Explorer", ["Invariants", "Paxos", "Rows", "Commands", "ShardState"]),
+        program("Verification/decree-explore", ["Explorer", arguments]),
 
         tests("Measurements", ["Measurements"]),
         tests("HTTP", ["HTTP", "Sharding", nioCore, nioPosix]),
