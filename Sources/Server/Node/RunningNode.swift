@@ -59,7 +59,7 @@ package final class RunningNode: Sendable {
             encryption: access.encryption, facts: NodeFacts(users: users), fileText: configuration.text, requests: requests,
             manager: manager, log: log)
         do {
-            runtime = try await .start(parts, clientsMax: clientsMax, users: users, awaitsUsers: isNew)
+            runtime = try await .start(parts, map: configuration.copy?.map, clientsMax: clientsMax, users: users, awaitsUsers: isNew)
         } catch {
             storage.close()
             throw .unavailable("\(error)")

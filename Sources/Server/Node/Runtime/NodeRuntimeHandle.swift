@@ -36,7 +36,9 @@ final class NodeRuntimeHandle: Sendable {
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
 
     /// Throws if a port can't be opened.
-    static func start(_ parts: NodeParts, clientsMax: Int, users: Users, awaitsUsers: Bool) async throws -> NodeRuntimeHandle {
+    static func start(
+        _ parts: NodeParts, map: ClusterMap?, clientsMax: Int, users: Users, awaitsUsers: Bool
+    ) async throws -> NodeRuntimeHandle {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: parts.groups.loopCount)
         let loops = LoopSet(Array(group.makeIterator()))
         var limits = GatewayLimits()
@@ -53,6 +55,10 @@ final class NodeRuntimeHandle: Sendable {
         let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, parts: parts)
         try await handle.use(users)?.get()
         if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.awaitUsers() }.get() }
+        // Already the first hello has to name the epoch: a peer may end itself on seeing none (`SecondCluster`).
+        if let map {
+            await handle.show(StatusDocument.Map(epoch: map.epoch, change: map.change, difference: nil), removed: map.rows.removedNodes)
+        }
         do {
             // The ports open last.
             for runtime in runtimes.reversed() { try await runtime.eventLoop.flatSubmit { runtime.value.start() }.get() }
