@@ -29,16 +29,21 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     case expiryLoad = "expiry-load"
     /// Whole nodes begin with clocks that are hours ahead. The clocks are corrected, and an operator sets the shards' times back under load.
     case clockReset = "clock-reset"
+    /// Whole nodes without faults, up to 100 ms apart. Scripts, transactions across shards and plain commands compete for keys.
+    case contention
+    /// The same with a shard that has no quorum. Some clients need it, and the others have to be served.
+    case lostShard = "lost-shard"
 
     package static let nodeCount = 3
 
-    var hasWholeNodes: Bool { self == .expiryLoad || self == .clockReset }
+    var hasWholeNodes: Bool { [.expiryLoad, .clockReset, .contention, .lostShard].contains(self) }
+    var shardCount: Int { self == .contention || self == .lostShard ? 3 : 1 }
 
     var loadMilliseconds: Int {
         switch self {
         case .service: 4_000
         case .laggard, .expiryLoad, .clockReset: 2_500
-        case .olderCopy: 6_000
+        case .olderCopy, .contention, .lostShard: 6_000
         case .witness: 11_000
         case .openWrites, .busyLaggard: 4_500
         case .pause, .pauseOfQuorumReads, .correctedPause: 10_000
@@ -51,7 +56,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// How the cluster reads; nil if the seed decides.
     var reads: ClusterSettings.Reads? {
         switch self {
-        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset: nil
+        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .lostShard: nil
         case .pause, .correctedPause: .lease
         case .pauseOfQuorumReads: .quorum
         }
@@ -82,6 +87,9 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         case .service: break
         case .expiryLoad: simulation.whole?.startClient("cache") { try ExpiryLoad(program: $0).run(milliseconds: loadMilliseconds) }
         case .clockReset: simulation.whole?.startClient("operator") { try CorrectedClocks(program: $0).run(milliseconds: loadMilliseconds) }
+        case .contention:
+            simulation.whole?.startClient("director") { try Contention(ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
+        case .lostShard: simulation.whole?.startClient("director") { try LostShard(ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .witness: simulation.playWitness()
         case .laggard: leaveOut(simulation, until: .milliseconds(1_500))
         case .olderCopy:

@@ -41,6 +41,9 @@ final class SimulatedNetwork {
     var doublingPerMille = 0
     var spoilingPerMille = 0
 
+    /// No message of this shard's group arrives.
+    var lostShard: ShardID?
+
     enum Traffic { case everything, datagrams, connections, outcomes, prepares, commits }
 
     private struct Connection {
@@ -119,7 +122,7 @@ final class SimulatedNetwork {
     }
 
     func send(_ envelope: Envelope, shard: ShardID, from sender: SimulatedNode) {
-        send(.envelope(envelope, shard), from: sender, to: envelope.to.node)
+        if shard != lostShard { send(.envelope(envelope, shard), from: sender, to: envelope.to.node) }
     }
 
     func send(_ message: NodeMessage, from sender: SimulatedNode, to receiver: NodeID) {
@@ -173,6 +176,7 @@ final class SimulatedNetwork {
     // MARK: Connections
 
     func send(_ message: ServiceMessage, shard: ShardID, from sender: SimulatedNode, to: NodeID) {
+        guard shard != lostShard else { return }
         if case .outcome = message, isCut(Link(from: sender.id, to: to), .outcomes) { return }
         if case .propose(_, _, _, let command) = message, SessionCommand.takesLocks(command) || SessionCommand.isCommit(command) {
             if isCut(Link(from: sender.id, to: to), SessionCommand.isCommit(command) ? .commits : .prepares) { return }

@@ -1,0 +1,70 @@
+import Paxos
+
+/// At each node, five clients count up one key: with a transaction across shards, a short script, a slow script, a script within a pipeline,
+/// and `INCR`. Eight read two shards by script, one writes a key of its own, and one replaces a library. One script uses 150 undeclared keys of
+/// another shard. No command may be refused, the count has to be exact, and the pipeline has to keep its order.
+final class Contention {
+    private static let increment: String = "return redis.call('INCR', KEYS[1])"
+    private static let slowIncrement: String = "for i = 1, 600000 do local x = i + 1 end " + increment
+    private static let copy: String = "redis.call('INCR', KEYS[1]) return redis.call('GET', ARGV[1])"
+    private static let sum: String = "return redis.call('GET', KEYS[1]) + redis.call('GET', KEYS[2])"
+    private static let walk: String = "local n = 0 for i = 1, 150 do n = n + redis.call('INCR', 'c:job:' .. i) end return n"
+
+    private let check: ProgressCheck
+    private var incrementCount: Int = 0
+
+    init(_ check: ProgressCheck) { self.check = check }
+
+    func run(milliseconds: Int) throws {
+        let director: Program = check.director
+        let end: Instant = director.now + .milliseconds(Int64(milliseconds))
+        for node in check.nodes { startClients(at: node, until: end) }
+        check.repeating("queue", at: check.nodes[0], until: end) { program, connection, number in
+            let sums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: program)
+            try program.expect(sums == [150 * number], "progress: the script's sum is \(sums) in round \(number)")
+        }
+        try director.sleep { director.now >= end + .milliseconds(100) && director.run.requestsUnderWay == 0 }
+        let connection: ClientConnection = ClientConnection(director)
+        let counts: [Int?] = try connection.demand(Request(["GET", "a:hot"]), by: director)
+        try director.expect(counts == [incrementCount], "progress: \(incrementCount) increments have made \(counts)")
+        let versions: [Int?] = try ["a", "b", "c"].flatMap {
+            try connection.demand(Request(keyless: ["FCALL", "version", "1", $0]), by: director)
+        }
+        try director.expect(Set(versions).count == 1, "libraries: after racing loads the shards run the versions \(versions)")
+    }
+
+    private func startClients(at node: SimulatedNode, until end: Instant) {
+        let increments: [String: Request] = [
+            "transaction": Request(.transaction, keys: ["a:hot", "c:hot"], [["INCR", "a:hot"], ["INCR", "c:hot"]]),
+            "script": Request(script: Self.increment, keys: ["a:hot"]),
+            "slow script": Request(script: Self.slowIncrement, keys: ["a:hot"]),
+            "INCR": Request(["INCR", "a:hot"]),
+        ]
+        for (name, request) in increments.sorted(by: { $0.key < $1.key }) {
+            check.repeating(name, at: node, until: end) { [self] program, connection, _ in
+                try connection.demand(request, by: program)
+                incrementCount += 1
+            }
+        }
+        check.repeating("pipeline", at: node, until: end) { [self] program, connection, number in
+            let own: String = "a:own:\(node.id)"
+            let script: Request = Request(script: Self.copy, keys: ["a:hot"], [own])
+            let values: [Int?] = try connection.demand(
+                Request(["SET", own, "\(number)"]), script, Request(["SET", own, "0"]), by: program)
+            try program.expect(values[1] == number, "order: a script between SET \(number) and SET 0 reads \(values[1] ?? -1)")
+            incrementCount += 1
+        }
+        check.repeating("reader", count: 8, at: node, until: end) { [check] program, connection, number in
+            // The first calls of a script show that it only reads.
+            let limit: TimeSpan = check.promptly * (number == 1 ? 3 : 1)
+            try connection.demand(Request(script: Self.sum, keys: ["b", "c"]), within: limit, by: program)
+        }
+        check.repeating("bystander", at: node, until: end) { [check] program, connection, _ in
+            try connection.demand(Request(["SET", "a:other:\(node.id)", "1"]), within: check.promptly, by: program)
+        }
+        check.director.run.startClient("loader") { program in
+            let source: String = "#!lua name=raced\nredis.register_function('version', function() return \(node.id.rawValue) end)"
+            try ClientConnection(program, at: node).demand(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source]), by: program)
+        }
+    }
+}

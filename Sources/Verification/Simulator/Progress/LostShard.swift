@@ -1,0 +1,59 @@
+import Paxos
+import Sharding
+
+/// The third shard loses its quorum, and one transaction keeps a key of the first shard locked. Clients that need the third shard keep trying.
+/// Commands that need neither it nor that key have to be served promptly, also if they share other keys with those clients, and while keys
+/// expire together with the locked one.
+struct LostShard {
+    private static let copy: String = "return redis.call('INCRBY', KEYS[1], redis.call('GET', ARGV[1]))"
+
+    private let check: ProgressCheck
+
+    init(_ check: ProgressCheck) { self.check = check }
+
+    func run(milliseconds: Int) throws {
+        let director: Program = check.director
+        let simulation: Simulation = director.simulation
+        let connection: ClientConnection = ClientConnection(director, at: check.nodes[0])
+        let windows: [String] = (0..<6).map { "a:window:\($0)" }
+        let words: [String] = (["a:locked"] + windows).flatMap { [$0, "0"] }
+        try connection.demand(Request(keyless: ["MSETEX", "\(words.count / 2)"] + words + ["PX", "9000"]), by: director)
+        simulation.network.lostShard = simulation.cluster.shards[2].id
+        // Each node finds out that the shard is silent.
+        for node in check.nodes {
+            let key: String = node === check.nodes[0] ? "a:locked" : "a:locked:\(node.id)"
+            director.run.startClient("victim") { _ = try ClientConnection($0, at: node).send(Self.increments(of: key, "c")) }
+        }
+        try director.sleep(simulation.cluster.settings.requestTimeout + .milliseconds(1000))
+        let end: Instant = director.now + .milliseconds(Int64(milliseconds))
+        for node in check.nodes { startClients(at: node, until: end) }
+        for key in windows {
+            check.repeating("counter", at: check.nodes[1], until: end) { [check] program, connection, _ in
+                try connection.demand(Self.increments(of: key, "b:\(key)"), within: check.promptly * 2, by: program)
+            }
+        }
+        try director.sleep { director.now >= end + check.promptly * 4 }
+        simulation.network.lostShard = nil
+        try connection.insist(Request(["GET", "a:locked"]))
+    }
+
+    private static func increments(of first: String, _ second: String) -> Request {
+        Request(.transaction, keys: [first, second], [["INCR", first], ["INCR", second]])
+    }
+
+    private func startClients(at node: SimulatedNode, until end: Instant) {
+        let total: String = "a:total:\(node.id)"
+        check.repeating("unlucky transaction", at: node, until: end) { _, connection, _ in
+            _ = try connection.send(Self.increments(of: total, "c:user"))
+        }
+        check.repeating("unlucky script", count: 40, at: node, until: end) { program, connection, _ in
+            _ = try connection.send(Request(script: Self.copy, keys: ["b:\(program.name)"], ["c"]))
+        }
+        check.repeating("transaction", at: node, until: end) { [check] program, connection, _ in
+            try connection.demand(Self.increments(of: total, "b:user:\(node.id)"), within: check.promptly * 2, by: program)
+        }
+        check.repeating("script", at: node, until: end) { [check] program, connection, _ in
+            try connection.demand(Request(script: Self.copy, keys: ["a:sum:\(node.id)"], ["b"]), within: check.promptly * 3, by: program)
+        }
+    }
+}

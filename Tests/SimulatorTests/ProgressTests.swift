@@ -1,0 +1,15 @@
+import Simulator
+import Testing
+
+/// The seed decides the distance: 100, 60, 20 or 2 ms.
+@Suite struct ProgressTests {
+    private func expectProgress(_ scenario: Scenario, seed: UInt64) {
+        var options = SimulationOptions(seed: seed, profile: .wan)
+        options.scenario = scenario
+        #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
+    }
+
+    @Test func noCommandIsRefusedWithoutFaults() { expectProgress(.contention, seed: 4) }
+
+    @Test func aLostShardHoldsUpOnlyItsOwnClients() { expectProgress(.lostShard, seed: 5) }
+}
