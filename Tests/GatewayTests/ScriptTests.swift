@@ -122,7 +122,7 @@ struct ScriptShard {
         ("return redis.pcall('NOTHING')", "-ERR Unknown Redis command called from script\r\n"),
         ("return redis.pcall('GET')", "-ERR Wrong number of args calling Redis command from script\r\n"),
         ("return redis.pcall('MULTI')", "-ERR This Redis command is not allowed from script\r\n"),
-        ("return redis.pcall('GET', 'zebra')", String(decoding: Procedure.strayedReply, as: UTF8.self)),
+        ("return redis.pcall('GET', 'zebra')", String(decoding: Procedure.needsOtherShardReply, as: UTF8.self)),
         ("return redis.error_reply('Mine')", "-ERR Mine\r\n"), ("return redis.status_reply('Fine')", "+Fine\r\n"),
         ("return redis.sha1hex('')", "$40\r\nda39a3ee5e6b4b0d3255bfef95601890afd80709\r\n"),
         ("return cjson.encode(cjson.decode('{\"a\":[1,2]}'))", "$11\r\n{\"a\":[1,2]}\r\n"),

@@ -86,7 +86,7 @@ final class ScriptedService: CommandService {
         switch request {
         case .command(.query(let query)), .localQuery(let query): return .outcome(outcome(of: query))
         case .command(.mutation(let mutation)): return .outcome(outcome(of: mutation))
-        case .strayed: return .failed(.crossShard("the script uses a key of another shard"))
+        case .needsOtherShard: return .failed(.crossShard("the script uses a key of another shard"))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             return .outcome(page(after: Int(cursor), count, pattern, kind, in: database))
         case .count(_, let database): return .outcome(.integer(sizes[Int(database.number)]))

@@ -30,7 +30,7 @@ struct Fixture {
     private var lastNumber: UInt32 = 0
 
     init(
-        _ count: UInt16 = 3, settings: Settings = Settings(), supporting level: FeatureLevel = .first, isBootstrapped: Bool = true,
+        _ count: UInt16 = 3, settings: Settings = Settings(), supporting level: FeatureLevel = .v1, isBootstrapped: Bool = true,
         origins: [Origin] = [], drawing: Set<NodeID> = [], placed: [NodeID]? = nil, firstMembers: [NodeID]? = nil, quiesces: Bool = false
     ) throws {
         self.quiesces = quiesces

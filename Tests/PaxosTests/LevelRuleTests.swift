@@ -12,7 +12,7 @@ private let n3 = NodeID(rawValue: 3)
     @Test func aLevelRisesOnceEveryMemberSupportsIt() throws {
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1)
-        #expect(levels(fixture) == [.first, .first, .first])
+        #expect(levels(fixture) == [.v1, .v1, .v1])
         try fixture.beat(n1, times: 4)
         #expect(levels(fixture) == [.newest, .newest, .newest])
         #expect(fixture.notices.count { $0 == .raisesLevel(.newest) } == 1)
@@ -21,7 +21,7 @@ private let n3 = NodeID(rawValue: 3)
         #expect(fixture[n1].lastSlot == last, "once")
     }
 
-    @Test(arguments: [FeatureLevel.newest, .third, .replicatedSettings, .first])
+    @Test(arguments: [FeatureLevel.newest, .v3, .v2, .v1])
     func aNewGroupBeginsAtItsMembersLevelThoughOneIsLostAndAllRestart(oldest: FeatureLevel) throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         fixture.supportedLevels[2] = oldest
@@ -49,11 +49,11 @@ private let n3 = NodeID(rawValue: 3)
 
     @Test func oneOldMemberKeepsItDown() throws {
         var fixture = try Fixture(supporting: .newest)
-        fixture.supportedLevels[2] = .first
+        fixture.supportedLevels[2] = .v1
         fixture.restart(n3)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 30)
-        #expect(levels(fixture) == [.first, .first, .first])
+        #expect(levels(fixture) == [.v1, .v1, .v1])
         fixture.supportedLevels[2] = .newest
         fixture.restart(n3)
         try fixture.beat(n1, times: 30)
@@ -69,7 +69,7 @@ private let n3 = NodeID(rawValue: 3)
             fixture.tick(n1)
             try fixture.settle { $0.to.node == n3 || $0.from.node == n3 }
         }
-        #expect(levels(fixture) == [.first, .first, .first])
+        #expect(levels(fixture) == [.v1, .v1, .v1])
     }
 
     /// A release with another default for α does not change the α of an existing group.
@@ -97,7 +97,7 @@ private let n3 = NodeID(rawValue: 3)
         var fixture = try Fixture(settings: settings, supporting: .newest)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 4)
-        fixture.supportedLevels[2] = .first
+        fixture.supportedLevels[2] = .v1
         try fixture.lose(n3, underLeader: n1)
         fixture.step(n1, .replacementWanted(n3))
         #expect(fixture.notices.contains(.replacement(of: n3, .refused(.isTooOld(for: .newest)))))

@@ -72,20 +72,20 @@ private let all: Set<NodeID> = [n1, n2, n3]
         try introduce(&fixture)
         putBack(copy, at: n1, &fixture)
         try introduce(&fixture)
-        #expect(fixture[n1].stage == .notMember && fixture[n1].level == .first)
+        #expect(fixture[n1].stage == .notMember && fixture[n1].level == .v1)
         #expect(fixture[n1].status.level == .newest)
     }
 
     @Test func whatAFormerMemberSupportedIsForgotten() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
-        fixture.supportedLevels = [.newest, .newest, .first]
+        fixture.supportedLevels = [.newest, .newest, .v1]
         for node in fixture.members { fixture.restart(node) }
         try introduce(&fixture)
         putBack(copy, at: n1, &fixture)
         try introduce(&fixture)
         var group = fixture[n1]
-        #expect(group.status.level == .first)
+        #expect(group.status.level == .v1)
         let member = Configuration.Member(node: n2, incarnation: fixture.identity(n2).incarnation)
         let message = Introduction(stage: .bootstrapped, members: [member], supportedLevel: .newest, wantsAnswer: false)
         let envelope = Envelope(from: fixture.identity(n2), to: fixture.identity(n1), configuration: 2, message: .introduction(message))

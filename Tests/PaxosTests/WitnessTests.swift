@@ -137,12 +137,12 @@ import Testing
         fixture.wipe(n3, incarnation: newcomer.rawValue)
         try fixture.live(60)
         let leader = try #require(fixture.leaderOfAll())
-        try #require(fixture[leader].level == .first)
+        try #require(fixture[leader].level == .v1)
         #expect(fixture.step(leader, .replacementWanted(n3)).notices.contains(.replacement(of: n3, .proposed(newcomer))))
     }
 
     @Test func aWitnessDoesNotBootstrapWithAnOlderRelease() throws {
-        let fixture = try bootstrap(witnesses: [n3], level: .first)
+        let fixture = try bootstrap(witnesses: [n3], level: .v1)
         #expect(fixture.groups.allSatisfy { !$0.isBootstrapped })
     }
 

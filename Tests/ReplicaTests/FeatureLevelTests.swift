@@ -11,7 +11,7 @@ import Testing
     private let text = "this command can be used once every node runs decree 0.2.0 or newer: decree status says which do not"
 
     @Test func aNewCommandIsRefusedUntilEveryNodeKnowsIt() throws {
-        let shard = try LoneShard(supportedLevel: .first)
+        let shard = try LoneShard(supportedLevel: .v1)
         shard.run()
         var replies: [ServiceReply] = []
         shard.server.execute(.query(.request("GETRANGE ? 0 -1", [key])), isLocal: false) { replies.append($0) }
@@ -37,7 +37,7 @@ import Testing
 
     /// Only the command that needs the higher level is refused, and not one that has come after it.
     @Test func anOlderCommandBehindARefusedOneIsCarriedOut() throws {
-        let shard = try LoneShard(supportedLevel: .first)
+        let shard = try LoneShard(supportedLevel: .v1)
         var replies: [ServiceReply] = []
         shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
         shard.run(for: .milliseconds(900))

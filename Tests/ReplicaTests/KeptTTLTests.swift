@@ -19,16 +19,16 @@ import Testing
 
     @Test(arguments: ["SET key value KEEPTTL", "SET key value XX KEEPTTL", "MSETEX 1 key value KEEPTTL"])
     func theTTLStays(request: String) throws {
-        let kept = try #require(try expiry(after: .request("SADD key other"), at: .third))
-        #expect(try expiry(after: .request("SET key value"), at: .third) != kept)
-        #expect(try expiry(after: .request(request), at: .third) == kept)
+        let kept = try #require(try expiry(after: .request("SADD key other"), at: .v3))
+        #expect(try expiry(after: .request("SET key value"), at: .v3) != kept)
+        #expect(try expiry(after: .request(request), at: .v3) == kept)
         let transaction = Transaction(conditions: [], commands: [.mutation(.request(request))])
-        #expect(try expiry(after: .transaction(transaction), at: .third) == kept)
+        #expect(try expiry(after: .transaction(transaction), at: .v3) == kept)
     }
 
     @Test func belowTheLevelItIsLostAsAtReplicasOfTheReleaseBefore() throws {
-        let lost = try #require(try expiry(after: .request("SET key value"), at: .replicatedSettings))
-        #expect(try expiry(after: .request("SET key value KEEPTTL"), at: .replicatedSettings) == lost)
+        let lost = try #require(try expiry(after: .request("SET key value"), at: .v2))
+        #expect(try expiry(after: .request("SET key value KEEPTTL"), at: .v2) == lost)
     }
 
     @Test func theCorrectedWriteNeedsItsLevel() {

@@ -8,7 +8,7 @@ import Sharding
 import Testing
 
 /// Four shards own the keys that begin with a, b, c and d. The test decides when they answer.
-private final class FourShards: SpanningPort, NodeDescriber {
+private final class FourShards: CrossShardPort, NodeDescriber {
     private final class Shard: CommandExecutor {
         let featureLevel = FeatureLevel.newest.rawValue
         var pending: [(command: Command, completion: (ServiceReply) -> Void)] = []
@@ -76,7 +76,7 @@ private final class FourShards: SpanningPort, NodeDescriber {
         }
     }
 
-    func run(_ command: Command, rows: any SpanningRows, completion: @escaping (SpanningResult?) -> Void) {}
+    func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void) {}
     func statusJSON(completion: @escaping (String) -> Void) {}
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
 }

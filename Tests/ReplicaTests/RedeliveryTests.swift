@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func eachEntryThatIsReturnedCountsAsDelivered() throws {
-        let shard = try shard(at: .third)
+        let shard = try shard(at: .v3)
         _ = shard.ask(read(count: 2))
         #expect(pending(shard) == ["2 fresh", "2 fresh", "1 idle"])
         _ = shard.ask(.transaction(Transaction(conditions: [], commands: [.mutation(read(count: 1))])))
@@ -46,20 +46,20 @@ import Testing
     }
 
     @Test func aDeletedEntryIsNotDelivered() throws {
-        let shard = try shard(at: .third)
+        let shard = try shard(at: .v3)
         _ = shard.ask(.request("XDEL stream 2-0"))
         _ = shard.ask(read())
         #expect(pending(shard) == ["2 fresh", "1 idle", "2 fresh"])
     }
 
-    @Test(arguments: [FeatureLevel.replicatedSettings, .third]) func aNewConsumerIsCreated(level: FeatureLevel) throws {
+    @Test(arguments: [FeatureLevel.v2, .v3]) func aNewConsumerIsCreated(level: FeatureLevel) throws {
         let shard = try shard(at: level)
         _ = shard.ask(read(as: "bob"))
-        #expect(rows(shard, "XINFO CONSUMERS stream group").count == (level == .third ? 2 : 1))
+        #expect(rows(shard, "XINFO CONSUMERS stream group").count == (level == .v3 ? 2 : 1))
     }
 
     @Test func belowTheLevelTheReplyIsTheSameAndNothingChanges() throws {
-        let (old, new) = (try shard(at: .replicatedSettings), try shard(at: .third))
+        let (old, new) = (try shard(at: .v2), try shard(at: .v3))
         #expect(old.ask(read()) == new.ask(read()))
         #expect(pending(old) == ["1 idle", "1 idle", "1 idle"])
     }

@@ -149,7 +149,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.find("b") == nil)
     }
 
-    @Test(arguments: [FeatureLevel.replicatedSettings, .third])
+    @Test(arguments: [FeatureLevel.v2, .v3])
     func afterAConflictOtherWritesWaitForTheScript(level: FeatureLevel) throws {
         let leader = try Leader(supportedLevel: level)
         leader.provokeConflict()
@@ -318,7 +318,7 @@ private final class Leader: ProcedurePort {
         run.completion(nil)
     }
 
-    @Test(arguments: [(FeatureLevel.replicatedSettings, false), (FeatureLevel.third, true)])
+    @Test(arguments: [(FeatureLevel.v2, false), (FeatureLevel.v3, true)])
     func watchSeesThatAnAbsentKeyWasSetAndDeleted(level: FeatureLevel, isSeen: Bool) throws {
         let leader = try Leader(supportedLevel: level)
         var version: Int64?

@@ -125,7 +125,7 @@ import Testing
 
     @Test func besideAnOlderReplicaSuchAKeyIsRefused() throws {
         let long = try #require(Database(15)).stored(bytes(SessionCommand.keyBytesMax))
-        let shard = try LoneShard(supportedLevel: .replicatedSettings)
+        let shard = try LoneShard(supportedLevel: .v2)
         let text = "this command can be used once every node runs decree 0.3.0 or newer: decree status says which do not"
         #expect(shard.ask(set(long, [1])) == .failed(.unavailable(text)))
     }
@@ -133,7 +133,7 @@ import Testing
     @Test func expiredKeysAreRemovedInEntriesThatAnOlderReplicaTakes() throws {
         var limits = ShardLimits()
         limits.encodedBytesMax = 100_000
-        let shard = try LoneShard(limits: limits, supportedLevel: .replicatedSettings)
+        let shard = try LoneShard(limits: limits, supportedLevel: .v2)
         shard.run()
         let keys = (1...3).map { bytes(SessionCommand.keyBytesMax + 6, $0) }
         let earlier = shard.commands.count

@@ -52,7 +52,7 @@ struct StorageLifeTests {
         shard.server.onProblem = { problems.append($0) }
         for _ in 0..<3 {
             shard.hear(
-                .snapshotWanted(SnapshotRequest(atLeast: 1, slot: 0, offset: 0, supportedLevel: FeatureLevel.first.rawValue)), from: 2)
+                .snapshotWanted(SnapshotRequest(atLeast: 1, slot: 0, offset: 0, supportedLevel: FeatureLevel.v1.rawValue)), from: 2)
         }
         #expect(shard.sent.count { $0.message == .snapshotUnavailable } == 3)
         #expect(problems == [.tooOldForSnapshot(NodeID(rawValue: 2))], "said once")

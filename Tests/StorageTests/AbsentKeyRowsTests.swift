@@ -38,9 +38,9 @@ import Testing
         #expect(try run([]) == before)
     }
 
-    @Test func theLogsViewShowsTheWritesBehindAScriptsPremises() throws {
+    @Test func theLogsViewShowsTheWritesBehindAScriptsPreconditions() throws {
         let write = Mutation.write(SetString(key: bytes("a"), value: bytes("1")))
-        let effects = Transaction(conditions: [], commands: [.mutation(write)], reply: []).resting(on: Premises(time: 1))
+        let effects = Transaction(conditions: [], commands: [.mutation(write)], reply: []).with(preconditions: Preconditions(time: 1))
         _ = try run([opening, entry(2, .watchAbsent(keys: [bytes("kept")])), entry(3, .transaction(effects))])
         #expect(try shell(replicas.ledgerPath, "SELECT slot, operation, key, value FROM log_writes") == "3|set|a|1")
     }

@@ -43,8 +43,8 @@ import Testing
         table.apply(.resetClock(wallTime: 100_000))
         for _ in 0..<2 { table.step() }
         let effects = Transaction(conditions: [], commands: [.mutation(.request("SET k v PX 50"))], reply: [])
-        #expect(table.apply(.transaction(effects.resting(on: Premises(time: table.time)))) == .failed(.outOfOrder))
-        #expect(table.apply(.transaction(effects.resting(on: Premises(time: 100_000)))) == .value([]))
+        #expect(table.apply(.transaction(effects.with(preconditions: Preconditions(time: table.time)))) == .failed(.outOfOrder))
+        #expect(table.apply(.transaction(effects.with(preconditions: Preconditions(time: 100_000)))) == .value([]))
     }
 
     @Test func aResetNeedsAgreedClocksAndNoMovingKeys() throws {

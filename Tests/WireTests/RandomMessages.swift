@@ -37,7 +37,7 @@ struct MessageMaker {
         self.version = version
     }
 
-    mutating func level() -> FeatureLevel { version > WireVersion.first ? FeatureLevel(rawValue: UInt16(count(9))) : .first }
+    mutating func level() -> FeatureLevel { version > WireVersion.first ? FeatureLevel(rawValue: UInt16(count(9))) : .v1 }
 
     mutating func number() -> UInt64 { UInt64.random(in: 0...(1 << 60), using: &generator) >> UInt64.random(in: 0..<60, using: &generator) }
     mutating func count(_ limit: Int) -> Int { Int.random(in: 0...limit, using: &generator) }

@@ -57,7 +57,7 @@ import Wire
         try greet()
         try sender.heard(nil, from: two)
         #expect(version(of: sender.frame(of: [])) == 3)
-        let old = FrameCodec(cluster: cluster(), node: two, newestVersion: 3, supportedLevel: .first)
+        let old = FrameCodec(cluster: cluster(), node: two, newestVersion: 3, supportedLevel: .v1)
         #expect(old.hello == nil)
         #expect(throws: WireError.version(theirs: 5, newest: 3)) {
             try sender.heard(receiver.hello, from: two)
@@ -81,7 +81,7 @@ import Wire
     @Test func aRequestForASnapshotIsReadAtTheLevelOfItsSendersLastHello() throws {
         let request = SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)
         let need = Section.service(.snapshotWanted(request), ShardID(rawValue: 1))
-        let old = SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.first.rawValue)
+        let old = SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.v1.rawValue)
         #expect(try receiver.sections(in: sender.frame(of: [need])) == [.service(.snapshotWanted(old), ShardID(rawValue: 1))])
         try greet()
         sender.reconnects(to: two)
@@ -100,7 +100,7 @@ import Wire
             Issue.record("no introduction, but \(read)")
             return
         }
-        #expect(message.supportedLevel == .first)
+        #expect(message.supportedLevel == .v1)
     }
 
     @Test func aHelloOfAnotherClusterIsRefused() throws {

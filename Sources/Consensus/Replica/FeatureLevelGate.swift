@@ -74,6 +74,6 @@ final class FeatureLevelGate {
 
     func removeAll() -> [(ServiceReply) -> Void] { exchange(&waiting, with: []).map(\.waiting.completion) }
 
-    /// A router takes `below(.third)` to mean that older nodes are in the cluster, and gives up atomicity across shards.
+    /// A router takes `below(.v3)` to mean that older nodes are in the cluster, and gives up atomicity across shards.
     private func refusal(_ level: UInt16) -> ServiceReply { .failed(isBeginning ? .beginning : .below(FeatureLevel(rawValue: level))) }
 }

@@ -54,7 +54,7 @@ final class KeyExpiry {
     private var term: Term = Term()
     private var lastRequestAt: Instant = .zero
     /// As of the last `tick`.
-    private var level: FeatureLevel = .replicatedSettings
+    private var level: FeatureLevel = .v2
     private var isAheadReported: Bool = false
     var onProblem: (ShardProblem) -> Void = { _ in }
 
@@ -205,7 +205,7 @@ final class KeyExpiry {
 
     /// Adds the time to a command whose effect depends on it. Returns false if this leader does not know the time yet.
     func addTime(to command: inout [UInt8], at level: FeatureLevel) -> Bool {
-        guard level >= .replicatedSettings else { return true }
+        guard level >= .v2 else { return true }
         let needsTime = SessionCommand.needsTime(command)
         guard needsTime || term.nextExpiry != nil else { return true }
         guard let time else { return !needsTime }

@@ -128,7 +128,7 @@ final class Replica {
         var command = command
         if call == nil {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
-            if status.level >= .third, SessionCommand.needsLimits(command) { limits.add(to: &command, of: origin, in: group.configuration) }
+            if status.level >= .v3, SessionCommand.needsLimits(command) { limits.add(to: &command, of: origin, in: group.configuration) }
         }
         sessions.proposed(sequence, of: lookup, isLogged: call == nil)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
@@ -237,7 +237,7 @@ final class Replica {
     }
 
     private func readTime(at now: Instant) -> ReadTime {
-        guard status.level >= .replicatedSettings, let time = expiry.time(at: now) else { return ReadTime() }
+        guard status.level >= .v2, let time = expiry.time(at: now) else { return ReadTime() }
         return ReadTime(time: time, followsLog: status.leads != nil)
     }
 
@@ -416,9 +416,9 @@ final class Replica {
             if !isFresh { retryLocked() }
         }
         if let ballot = status.leads, steps.isWanted, steps.takeStep(under: ballot, behind: proposals, farRoundTrip: farRoundTrip) {
-            proposeOwn(.step(workMax: steps.work.max, unlocksFlushes: status.level >= .fourth))
+            proposeOwn(.step(workMax: steps.work.max, unlocksFlushes: status.level >= .v4))
         }
-        if let ballot = status.leads, status.level >= .replicatedSettings {
+        if let ballot = status.leads, status.level >= .v2 {
             expiry.tick(under: ballot, at: status.level, farRoundTrip: farRoundTrip) { group.configuration.map { Electorate($0.members) } }
         }
         if !log.isCommitting { proposeGathered() }

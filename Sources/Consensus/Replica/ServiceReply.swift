@@ -23,7 +23,7 @@ package enum ServiceReply: Hashable, Sendable {
         switch self {
         case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
         case .outcome: KeyTransfers()
-        case .failed(let failure): failure == .below(.replicatedSettings) || failure == .beginning ? KeyTransfers() : nil
+        case .failed(let failure): failure == .below(.v2) || failure == .beginning ? KeyTransfers() : nil
         }
     }
 }

@@ -19,7 +19,7 @@ extension ShardLimits {
     /// or read the entry.
     func admits(proposal: [UInt8], at level: FeatureLevel) -> Bool {
         admits(encodedByteCount: proposal.count)
-            && (level >= .third || proposal.count <= Self.earlierEncodedBytesMax && !SessionCommand.hasLongKey(proposal))
+            && (level >= .v3 || proposal.count <= Self.earlierEncodedBytesMax && !SessionCommand.hasLongKey(proposal))
     }
 
     /// The commands that remove these expired keys. Without keys there is one, which only logs the time.
@@ -28,7 +28,7 @@ extension ShardLimits {
         let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
         let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys)
         let command = SessionCommand(
-            session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time, workMax: level >= .third ? stepWorkMax : nil
+            session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time, workMax: level >= .v3 ? stepWorkMax : nil
         ).bytes
         guard keys.count > 1, !admits(proposal: command, at: level) else { return [command] }
         return removals(of: Array(keys[..<(keys.count / 2)]), at: time, level: level)

@@ -173,17 +173,17 @@ package final class ShardServer: CommandExecutor {
         case .query(let token, .read(let stop as StopAwaiting)):
             blockedClients?.leave(node, stop)
             loopback.send(.answer(token: token, .done), to: node)
-        case .query(let token, .modifiedSlots) where replica.status.level == .first,
-            .query(let token, .part) where replica.status.level == .first:
+        case .query(let token, .modifiedSlots) where replica.status.level == .v1,
+            .query(let token, .part) where replica.status.level == .v1:
             // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
             loopback.send(.queryRefused(token: token, replica.notLeader), to: node)
-        case .query(let token, .part) where replica.status.level < .third: received(.query(token: token, .count), from: node)
+        case .query(let token, .part) where replica.status.level < .v3: received(.query(token: token, .count), from: node)
         case .query(let token, .logEnd): backups.findEnd(for: token) { [loopback] in loopback.send($0, to: node) }
         case .query(let token, let query):
             let id = QueryID(node: node, token: token)
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
-            if case .modifiedSlots(let keys) = query, replica.status.level >= .third { watches.expect(keys, for: id) }
+            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
             if Command.query(query).concernsAllKeys { keyLists.begin(query, for: id) } else { replica.read(query, for: id) }
         case .outcome, .refused, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
@@ -446,7 +446,7 @@ package final class ShardServer: CommandExecutor {
 
     private var refusalOfTransfers: AdministrationReply? {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        return replica.status.level >= .third ? nil : AdministrationReply(.levelIsTooLow)
+        return replica.status.level >= .v3 ? nil : AdministrationReply(.levelIsTooLow)
     }
 
     private func changeMembers(_ input: Input) -> AdministrationReply {

@@ -47,7 +47,7 @@ final class ProcedureRun {
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
     /// It has needed a key of another shard.
-    private var hasStrayed: Bool = false
+    private var needsOtherShard: Bool = false
 
     /// Without its key. The longest is a collection's row.
     private static let expectedRowBytesMax: Int = 512
@@ -91,15 +91,15 @@ final class ProcedureRun {
             // A procedure that has come to its end is not stopped for its time.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
-            if hasStrayed {
-                return ProcedureResult(transaction: Self.effects(answering: Procedure.strayedReply), written: [], deletesAll: false)
+            if needsOtherShard {
+                return ProcedureResult(transaction: Self.effects(answering: Procedure.needsOtherShardReply), written: [], deletesAll: false)
             }
             try? checkMemory(reply.readableBytes)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
         guard charge(0, after: engine.thread.now - startedAt) else { return nil }
         // A script can answer with any error, and its node must not take that for a sign to run it again.
-        if reply.readableBytesView.elementsEqual(Procedure.strayedReply) { reply.setString(".", at: reply.writerIndex - 3) }
+        if reply.readableBytesView.elementsEqual(Procedure.needsOtherShardReply) { reply.setString(".", at: reply.writerIndex - 3) }
         let answer: ProcedureReply = ProcedureReply(
             publications: publications,
             reads: procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.lexicographicallyPrecedes($1) }) },
@@ -124,11 +124,11 @@ final class ProcedureRun {
     }
 
     /// The same for a run across shards.
-    func spanningResult() -> SpanningResult? {
+    func crossShardResult() -> CrossShardResult? {
         guard let effects = result()?.transaction,
             let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: found)
         else { return nil }
-        return SpanningResult(outcome: .value(effects.reply), writes: writes)
+        return CrossShardResult(outcome: .value(effects.reply), writes: writes)
     }
 
     /// Returns false if the rows refuse further work.
@@ -269,7 +269,7 @@ final class ProcedureRun {
         let named = command.keys.all
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
         guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
-            hasStrayed = source.featureLevel >= FeatureLevel.third.rawValue
+            needsOtherShard = source.featureLevel >= FeatureLevel.v3.rawValue
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }
@@ -385,7 +385,7 @@ final class ProcedureRun {
 extension ProcedureRun: ScriptCaller {
     func shouldStop(after steps: Int) -> Bool {
         let elapsed = engine.thread.now - startedAt
-        guard stopReason == nil, !isUnavailable, !hasStrayed, charge(steps, after: elapsed) else { return true }
+        guard stopReason == nil, !isUnavailable, !needsOtherShard, charge(steps, after: elapsed) else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
         } else if elapsed.nanoseconds > engine.timeMax.nanoseconds {

@@ -40,7 +40,7 @@ extension RowSource {
 struct RowsUnavailable: Error {}
 
 extension QuickRows: RowSource {
-    var featureLevel: UInt16 { FeatureLevel.third.rawValue }
+    var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
 
     func find(_ keys: [Key]) throws -> [FoundRow?] { try keys.map(row) }
 }

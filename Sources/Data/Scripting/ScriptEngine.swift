@@ -91,23 +91,23 @@ package final class ScriptEngine: Sendable {
         }
     }
 
-    func run(_ command: Command, _ rows: NIOLoopBound<any SpanningRows>, on eventLoop: any EventLoop, _ thread: any ScriptThread)
-        -> EventLoopFuture<SpanningResult?>
+    func run(_ command: Command, _ rows: NIOLoopBound<any CrossShardRows>, on eventLoop: any EventLoop, _ thread: any ScriptThread)
+        -> EventLoopFuture<CrossShardResult?>
     {
         thread.submit(for: eventLoop) { [self] in
-            let source: SpannedRows = SpannedRows(rows, on: eventLoop, thread: thread)
+            let source: FetchedRows = FetchedRows(rows, on: eventLoop, thread: thread)
             guard case .mutation(.procedure(let procedure)) = command else {
-                var run: SpanningRun = SpanningRun(source, valueBytesMax: parser.valueBytesMax)
+                var run: CrossShardRun = CrossShardRun(source, valueBytesMax: parser.valueBytesMax)
                 return try? run.result(of: command)
             }
             running.add(1, ordering: .relaxed)
             defer { running.subtract(1, ordering: .relaxed) }
-            return withMachine { ProcedureRun(procedure, at: 0, keys: nil, rows: source, engine: self, machine: $0).spanningResult() }
+            return withMachine { ProcedureRun(procedure, at: 0, keys: nil, rows: source, engine: self, machine: $0).crossShardResult() }
         }
     }
 
     /// Runs the commands of one event loop whose keys lie in several shards.
-    package func spanningPort(on eventLoop: any EventLoop) -> any SpanningPort { SpanningThreads(self, on: eventLoop) }
+    package func crossShardPort(on eventLoop: any EventLoop) -> any CrossShardPort { CrossShardThreads(self, on: eventLoop) }
 
     /// Carries out the procedures of one shard.
     package func port(for keys: [KeyRange], on eventLoop: any EventLoop) -> any ProcedurePort {

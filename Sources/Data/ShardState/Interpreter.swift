@@ -149,7 +149,7 @@ struct Interpreter: Hashable, Sendable {
         case .transfers: return .values(transfers.all.map(\.bytes))
         case .elements(let collection, let range, let limit):
             return .values(try rows.elements(in: range, of: collection, limit: limit).flatMap { [$0.subkey, $0.value] })
-        case .premises: return .done
+        case .preconditions: return .done
         case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
         case .absentKeys: return .value(absentKeys.bytes)
         // `StateMachine` or the leader answers these, except within a transaction.
@@ -179,11 +179,11 @@ struct Interpreter: Hashable, Sendable {
     // MARK: Transactions
 
     private mutating func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
-        let premises = transaction.premises
+        let preconditions = transaction.preconditions
         guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
-            return premises == nil ? .transaction(nil) : .failed(.outOfOrder)
+            return preconditions == nil ? .transaction(nil) : .failed(.outOfOrder)
         }
-        if let premises, try !holds(premises, transaction.expected, in: rows) { return .failed(.outOfOrder) }
+        if let preconditions, try !holds(preconditions, transaction.expected, in: rows) { return .failed(.outOfOrder) }
         if !isSecondLevel, transaction.isPipelinedRead {
             return try answer(pipelined: transaction, from: StagedRows(over: rows, limit: limit))
         }
@@ -196,7 +196,7 @@ struct Interpreter: Hashable, Sendable {
     func vote(on part: Transaction, of command: SessionCommand, slot: UInt64, over rows: some Rows) throws -> Vote {
         guard try holds(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
         guard try part.expected.allSatisfy({ try $0.holds(in: rows) }),
-            try part.premises.map({ try holds($0, part.expected, in: rows) }) ?? true
+            try part.preconditions.map({ try holds($0, part.expected, in: rows) }) ?? true
         else { return .conflict }
         if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
         var copy: Interpreter = self
@@ -244,7 +244,7 @@ struct Interpreter: Hashable, Sendable {
     private mutating func stage(_ transaction: Transaction, slot: UInt64, over rows: some Rows, limit: WorkLimit?) throws -> (
         Outcome, StagedChanges?
     ) {
-        var staged = StagedRows(over: rows, at: transaction.premises?.time, limit: limit)
+        var staged = StagedRows(over: rows, at: transaction.preconditions?.time, limit: limit)
         var outcomes: [Outcome] = []
         var byteCount = 0
         for command in transaction.commands {
@@ -285,16 +285,16 @@ struct Interpreter: Hashable, Sendable {
         return true
     }
 
-    private func holds(_ premises: Premises, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
-        if wasClockReset, premises.time > rows.time { return false }
-        for (query, digest) in [(Query.keySet, premises.keySet), (Query.libraries, premises.libraries)] {
-            if let digest, try Premises.digest(of: answer(query, from: rows)) != digest { return false }
+    private func holds(_ preconditions: Preconditions, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
+        if wasClockReset, preconditions.time > rows.time { return false }
+        for (query, digest) in [(Query.keySet, preconditions.keySet), (Query.libraries, preconditions.libraries)] {
+            if let digest, try Preconditions.digest(of: answer(query, from: rows)) != digest { return false }
         }
         // Another client may have seen that a field is gone which the script has still found. A hash's row does not show that.
-        guard premises.time < rows.time else { return true }
+        guard preconditions.time < rows.time else { return true }
         for row in expected where try rows.state(of: row.key)?.kind == .hash {
             guard let hash = try rows.collection(of: row.key), !hash.details.isEmpty else { continue }
-            if try rows.hasFields(of: hash, expiringAfter: premises.time, through: rows.time) { return false }
+            if try rows.hasFields(of: hash, expiringAfter: preconditions.time, through: rows.time) { return false }
         }
         return true
     }

@@ -34,7 +34,7 @@ package enum Query: ByteForm, Sendable {
     /// The subkey and the value of each element.
     indirect case elements(of: UInt64, ElementRange, limit: Int)
     /// Only as the first command of a script's effects. It answers nothing.
-    indirect case premises(Premises)
+    indirect case preconditions(Preconditions)
     /// The largest id of a row, and the number of rows. One of them changes whenever a key comes or goes.
     case keySet
     /// The shard's `AbsentKeys`, in their byte form.
@@ -73,7 +73,7 @@ package enum Query: ByteForm, Sendable {
         case scanDatabase = 24
         case databaseSizes = 25
         case randomKeyOfDatabase = 26
-        case premises = 29
+        case preconditions = 29
         case keySet = 30
         case absentKeys = 33
         case deferredOutcomes = 34
@@ -97,7 +97,7 @@ package enum Query: ByteForm, Sendable {
         case .movingRows: kind = .movingRows
         case .transfers: kind = .transfers
         case .elements: kind = .elements
-        case .premises: kind = .premises
+        case .preconditions: kind = .preconditions
         case .keySet: kind = .keySet
         case .absentKeys: kind = .absentKeys
         case .logEnd: kind = .logEnd
@@ -123,7 +123,7 @@ package enum Query: ByteForm, Sendable {
     package var neededLevel: UInt16 {
         if case .read(let read) = self { return read.code.level }
         if case .transaction(let transaction) = self { return transaction.commands.reduce(2) { max($0, $1.operation?.code.level ?? 2) } }
-        return kind <= Kind.randomKey.rawValue ? 1 : kind < Kind.premises.rawValue ? 2 : 3
+        return kind <= Kind.randomKey.rawValue ? 1 : kind < Kind.preconditions.rawValue ? 2 : 3
     }
 
     package var keys: CommandKeys {
@@ -132,7 +132,7 @@ package enum Query: ByteForm, Sendable {
         case .read(let read): read.routedKeys
         case .modifiedSlots(let keys), .rows(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
-        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .premises, .keySet, .absentKeys,
+        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .preconditions, .keySet, .absentKeys,
             .logEnd,
             .deferredOutcomes, .part:
             .none
@@ -147,7 +147,7 @@ package enum Query: ByteForm, Sendable {
         case .modifiedSlots(let keys), .rows(let keys), .movingRows(let keys): keys.reduce(5) { $0 + $1.count + 3 }
         case .transaction(let transaction): transaction.byteCount
         case .elements(_, let range, _): range.lower.count + range.upper.count + 30
-        case .premises: Premises.byteCountMax + 2
+        case .preconditions: Preconditions.byteCountMax + 2
         case .deferredOutcomes(let ids): 16 * ids.count + 5
         case .part(let read): read.byteCount
         case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys, .logEnd: 11
@@ -183,7 +183,7 @@ package enum Query: ByteForm, Sendable {
             writer.write(counted: range.upper)
             writer.write(flag: range.isReversed)
             writer.write(Int64(limit))
-        case .premises(let premises): premises.write(to: &writer)
+        case .preconditions(let preconditions): preconditions.write(to: &writer)
         case .part(let read): read.write(to: &writer)
         case .deferredOutcomes(let ids):
             writer.write(list: ids) { writer, id in
@@ -241,7 +241,7 @@ package enum Query: ByteForm, Sendable {
                 from: try reader.readCounted(), to: try reader.readCounted(), isReversed: try reader.read(UInt8.self) == 1)
             guard let limit = Int(exactly: try reader.read(Int64.self)) else { throw .malformed("the count of elements") }
             self = .elements(of: collection, range, limit: limit)
-        case .premises: self = .premises(try Premises(from: &reader))
+        case .preconditions: self = .preconditions(try Preconditions(from: &reader))
         case .keySet: self = .keySet
         case .part: self = .part(try PartRead(from: &reader))
         case .absentKeys: self = .absentKeys
@@ -269,7 +269,7 @@ extension Query: Hashable {
         case (.randomKey(let a, let b), .randomKey(let c, let d)): (a, b) == (c, d)
         case (.transaction(let left), .transaction(let right)): left == right
         case (.elements(let a, let b, let c), .elements(let d, let e, let f)): (a, b, c) == (d, e, f)
-        case (.premises(let left), .premises(let right)): left == right
+        case (.preconditions(let left), .preconditions(let right)): left == right
         case (.part(let left), .part(let right)): left == right
         case (.movingRows(let left), .movingRows(let right)): left == right
         case (.deferredOutcomes(let left), .deferredOutcomes(let right)): left == right

@@ -15,7 +15,7 @@ package struct ReferenceTable: Hashable, Sendable {
     /// Slots ascend. Slots without a command are left out.
     @discardableResult
     package mutating func apply(
-        _ command: SessionCommand, slot: UInt64, stamp: UInt64, report: (Turn, inout MemoryRows) throws -> Void = { _, _ in }
+        _ command: SessionCommand, slot: UInt64, stamp: UInt64, report: (ApplyEvent, inout MemoryRows) throws -> Void = { _, _ in }
     ) throws -> Outcome {
         precondition(slot > appliedUpTo, "slots are applied in their order")
         appliedUpTo = slot

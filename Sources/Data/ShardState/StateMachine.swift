@@ -40,7 +40,7 @@ package struct StateMachine: Hashable, Sendable {
 
     /// `stamp` is the log entry's, in milliseconds. A command that has been applied before changes nothing, and has the same outcome.
     package mutating func apply<Base: Rows>(
-        _ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout Base, report: (Turn, inout Base) throws -> Void = { _, _ in }
+        _ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void = { _, _ in }
     ) throws -> Outcome {
         rows.advance(to: clockOffset.shardTime(of: command.time))
         if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
@@ -79,7 +79,7 @@ package struct StateMachine: Hashable, Sendable {
         let footprint = Footprint(.mutation(command.mutation))
         guard deferred.overlap(footprint), interpreter.serves(command.mutation) else { return nil }
         // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
-        if case .transaction(let transaction) = command.mutation, transaction.premises != nil { return .failed(.outOfOrder) }
+        if case .transaction(let transaction) = command.mutation, transaction.preconditions != nil { return .failed(.outOfOrder) }
         guard !deferred.parts.stall(footprint) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
@@ -96,7 +96,7 @@ package struct StateMachine: Hashable, Sendable {
 
     /// A hand-over does not wait for transactions that are only queued for its keys. They have promised nothing here, and try again.
     private mutating func refuseLockRequests<Base: Rows>(
-        for transfer: TransferCommand, stamp: UInt64, _ rows: inout Base, _ report: (Turn, inout Base) throws -> Void
+        for transfer: TransferCommand, stamp: UInt64, _ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
         // After a conflict a coordinator would come back at once, and lock more.
@@ -125,7 +125,7 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     private mutating func begin<Base: Rows>(
-        _ command: SessionCommand, slot: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        _ command: SessionCommand, slot: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         guard let workMax = command.workMax, !deferred.isFull else { return try interpreter.perform(command, slot: slot, on: &rows) }
         var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), room: Int(workMax))
@@ -150,7 +150,7 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     private mutating func participate<Base: Rows>(
-        _ participant: Participant, stamp: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        _ participant: Participant, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         let command: SessionCommand = participant.command
         // The decisions that finish a backup have no session.
@@ -169,12 +169,12 @@ package struct StateMachine: Hashable, Sendable {
         return outcome
     }
 
-    private mutating func reportParts<Base: Rows>(_ rows: inout Base, _ report: (Turn, inout Base) throws -> Void) throws {
+    private mutating func reportParts<Base: Rows>(_ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void) throws {
         for id in deferred.parts.takeTouched() { try report(.part(id, deferred.parts[id]?.open), &rows) }
     }
 
     private mutating func step<Base: Rows>(
-        workMax: UInt16, continuesOne: Bool, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        workMax: UInt16, continuesOne: Bool, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         let workMax: Int = max(Int(workMax), 1)
         var (kept, room) = ([DeferredOutcomes.Kept](), 0)

@@ -23,17 +23,17 @@ package struct Transaction: Hashable, Sendable {
     package static let readBytesMax = 256 << 20
 
     /// Nil unless these are a script's effects of feature level 3.
-    package var premises: Premises? { if case .query(.premises(let premises))? = commands.first { premises } else { nil } }
+    package var preconditions: Preconditions? { if case .query(.preconditions(let preconditions))? = commands.first { preconditions } else { nil } }
 
-    package func resting(on premises: Premises) -> Transaction {
-        Transaction(conditions: conditions, expected: expected, commands: [.query(.premises(premises))] + commands, reply: reply)
+    package func with(preconditions: Preconditions) -> Transaction {
+        Transaction(conditions: conditions, expected: expected, commands: [.query(.preconditions(preconditions))] + commands, reply: reply)
     }
 
     package var writes: [any WriteOperation] { commands.compactMap { $0.write?.operation } }
 
     var keys: CommandKeys {
         // A script must not count on the rows that are left of keys which have moved. Release 0.2.0 applies its effects all the same.
-        let named = conditions.map(\.key) + commands.flatMap(\.keys.all) + (premises == nil ? [] : expected.map(\.key))
+        let named = conditions.map(\.key) + commands.flatMap(\.keys.all) + (preconditions == nil ? [] : expected.map(\.key))
         return named.isEmpty ? .none : .several(named)
     }
 

@@ -74,7 +74,7 @@ final class PeerLink {
 
     /// An older program ends the stream at a longer message.
     private var messageByteCountMax: Int {
-        codec.supportedLevel(of: peer) >= .third ? limits.longMessageByteCountMax : limits.messageByteCountMax
+        codec.supportedLevel(of: peer) >= .v3 ? limits.longMessageByteCountMax : limits.messageByteCountMax
     }
 
     func send(_ envelope: Envelope, shard: ShardID) {
@@ -96,13 +96,13 @@ final class PeerLink {
     }
 
     func send(_ body: ServiceMessage, shard: ShardID) {
-        guard let body = codec.supportedLevel(of: peer) >= .third ? body : body.forEarlierRelease else { return }
+        guard let body = codec.supportedLevel(of: peer) >= .v3 ? body : body.forEarlierRelease else { return }
         connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(body, shard: shard, version: $1) }
     }
 
     /// Drops the message if the peer's program does not know it, or if many messages of replicas would have to wait behind it.
     func send(_ message: Broadcast) {
-        guard let connection, codec.supportedLevel(of: peer) >= .replicatedSettings else { return }
+        guard let connection, codec.supportedLevel(of: peer) >= .v2 else { return }
         guard connection.queueByteCount < limits.broadcastQueueByteCountMax else {
             counts.value.queueDropped += 1
             return

@@ -28,7 +28,7 @@ package final class FrameCodec {
         var version = WireVersion.first
         var hasSaidHello = false
         /// What the peer's program supported when it last said hello. Its next program may be another.
-        var supportedLevel = FeatureLevel.first
+        var supportedLevel = FeatureLevel.v1
     }
 
     /// Lower numbers than the newest simulate an older program.
@@ -142,7 +142,7 @@ package final class FrameCodec {
         buffer.moveReaderIndex(forwardBy: header.byteCount)
         guard let sections = buffer.readSlice(length: header.payloadByteCount) else { throw .truncated }
         let place: Int = Int(header.sender.rawValue)
-        return Frame(header, sections: sections, senderLevel: place < peers.count ? peers[place].supportedLevel : .first)
+        return Frame(header, sections: sections, senderLevel: place < peers.count ? peers[place].supportedLevel : .v1)
     }
 
     /// The hello in the frame that the buffer begins with, if it is from a further node of a cluster with this one's name and shards, and

@@ -34,7 +34,7 @@ extension FeatureLevel {
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
-        self = reader.version > WireVersion.first ? FeatureLevel(rawValue: try reader.integer()) : .first
+        self = reader.version > WireVersion.first ? FeatureLevel(rawValue: try reader.integer()) : .v1
     }
 }
 

@@ -9,7 +9,7 @@ package struct ClientFlow {
         /// A script, or a transaction with scripts, in a pipeline that has nothing else.
         case procedure
         /// A write of several shards, without scripts. `PipelineOrder` hands neighbours over together.
-        case spanning
+        case crossShard
         /// `SCAN`, `DBSIZE` or `RANDOMKEY`, where a read of named keys could overtake it.
         case keyspace
         /// Waits for all earlier commands, and all later ones wait for it.

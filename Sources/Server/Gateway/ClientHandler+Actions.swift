@@ -114,7 +114,7 @@ extension ClientHandler {
 
     private func kind(ofRead request: ServiceRequest) -> ClientFlow.Kind {
         switch request {
-        case .command, .localQuery, .strayed, .databaseSizes: .query
+        case .command, .localQuery, .needsOtherShard, .databaseSizes: .query
         // At a leader, these wait for prepared transactions.
         case .scan, .count: gateway.service.shardCount > 1 ? .keyspace : .query
         case .randomKey: .keyspace
@@ -125,7 +125,7 @@ extension ClientHandler {
         guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
         guard gateway.service.placement(of: all) == .severalShards else { return .mutation }
         // The coordinator orders writes only by the keys that they name.
-        return commands().contains { $0.operation?.hasKeyPatterns == true } ? .alone : .spanning
+        return commands().contains { $0.operation?.hasKeyPatterns == true } ? .alone : .crossShard
     }
 
     private func kind(of procedure: Procedure) -> ClientFlow.Kind {
@@ -219,7 +219,7 @@ extension ClientHandler {
         let mustWait = concernsAllShards || !isPlain && (!writes || order.holdsPublications)
         var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? kind(ofWrite: .several(keys), commands) : .query
         // Transactions across shards are answered in any order, and so would be their messages.
-        if kind == .spanning, !isPlain { kind = .alone }
+        if kind == .crossShard, !isPlain { kind = .alone }
         guard let sequence = begin(action, kind, .transaction, client, isReadOnly: kind != .alone && !writes) else { return }
         client.unwatch()
         // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.

@@ -31,7 +31,7 @@ final class PipelineOrder {
     private var hasCrossShard: Bool = false
 
     /// It has needed another shard, and runs again once all earlier commands are answered.
-    private var strayed: (procedure: Procedure, sequence: Int)?
+    private var needsOtherShard: (procedure: Procedure, sequence: Int)?
     /// That of the last command that has concerned a shard.
     var lastSequence: Int = 0
     /// Those that are under way.
@@ -68,7 +68,7 @@ final class PipelineOrder {
     }
 
     /// Below feature level 3, a procedure that meets a conflict is sent again behind later commands.
-    func keepsOrder(_ key: Key?) -> Bool { service.featureLevel(of: key) >= FeatureLevel.third.rawValue }
+    func keepsOrder(_ key: Key?) -> Bool { service.featureLevel(of: key) >= FeatureLevel.v3.rawValue }
 
     /// Call this before a command of the kind `mutation` begins.
     func willJoinWrites() {
@@ -98,7 +98,7 @@ final class PipelineOrder {
     func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
         let kind: ClientFlow.Kind = handler.flow.kind
         if handler.flow.underway == 1 { hasCrossShard = false }
-        if kind == .spanning || kind == .query, case .command(let command) = request, hasCrossShard || !service.isPlainRead(command) {
+        if kind == .crossShard || kind == .query, case .command(let command) = request, hasCrossShard || !service.isPlainRead(command) {
             hasCrossShard = true
             crossShard.append((command, completion))
             handler.routed(sequence, to: nil)
@@ -142,9 +142,9 @@ final class PipelineOrder {
     func release() {
         releaseCrossShard()
         if !procedures.isEmpty { sendProcedures(besides: 0) }
-        if let (procedure, sequence) = strayed, handler.ring.isFirst(sequence) {
-            strayed = nil
-            send(.strayed(procedure), procedure, sequence)
+        if let (procedure, sequence) = needsOtherShard, handler.ring.isFirst(sequence) {
+            needsOtherShard = nil
+            send(.needsOtherShard(procedure), procedure, sequence)
         }
         while let (publication, sequence) = publications.first, handler.ring.isFirst(sequence) {
             publications.removeFirst()
@@ -193,15 +193,15 @@ final class PipelineOrder {
 
     private static func finish(_ reply: ServiceReply, of procedure: Procedure, _ sequence: Int, _ handler: ClientHandler) {
         if handler.gateway.service.shardCount > 1, case .outcome = reply {
-            handler.gateway.localScripts.record(procedure, isLocal: reply != .strayed)
+            handler.gateway.localScripts.record(procedure, isLocal: reply != .needsOtherShard)
         }
-        guard reply == .strayed else { return finish(reply, sequence, handler) }
+        guard reply == .needsOtherShard else { return finish(reply, sequence, handler) }
         guard handler.order.lastSequence == sequence else {
             let text: String =
                 "the script has needed another shard for the first time, with later commands behind it: nothing happened, send it again"
             return finish(.failed(.unavailable(text)), sequence, handler)
         }
-        (handler.order.strayed, handler.flow.kind) = ((procedure, sequence), .alone)
+        (handler.order.needsOtherShard, handler.flow.kind) = ((procedure, sequence), .alone)
         handler.scheduleProcessing()
     }
 

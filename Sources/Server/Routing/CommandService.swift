@@ -62,13 +62,13 @@ package enum KeyPlacement: Hashable, Sendable {
 
 extension ServiceReply {
     /// A procedure has needed a key of another shard, and has done nothing. It is a `ProcedureReply` without notes.
-    package static let strayed: ServiceReply = .outcome(.value([0] + Procedure.strayedReply))
+    package static let needsOtherShard: ServiceReply = .outcome(.value([0] + Procedure.needsOtherShardReply))
 }
 
 package enum ServiceRequest: Hashable, Sendable {
     case command(Command)
-    /// A procedure that has been answered `ServiceReply.strayed`.
-    case strayed(Procedure)
+    /// A procedure that has been answered `ServiceReply.needsOtherShard`.
+    case needsOtherShard(Procedure)
     /// Any read command, answered from this datacenter's own table with bounded staleness.
     case localQuery(Query)
     /// A page of `SCAN` over all shards. The cursor is opaque and starts at 0.

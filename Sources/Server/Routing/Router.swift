@@ -84,7 +84,7 @@ package final class Router: CommandService {
     }
 
     /// From now on commands may have keys in several shards.
-    package func coordinate(with port: any SpanningPort) { coordinator = Coordinator(self, port: port, clock: clock, identity: random()) }
+    package func coordinate(with port: any CrossShardPort) { coordinator = Coordinator(self, port: port, clock: clock, identity: random()) }
 
     package var transactionCounts: TransactionCounts { coordinator?.counts ?? TransactionCounts() }
 
@@ -114,8 +114,8 @@ package final class Router: CommandService {
     @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
         switch request {
         case .command(let command): return route(command, isLocal: false, completion: completion)
-        case .strayed(let procedure):
-            coordinate(.mutation(.procedure(procedure)), completion) { completion(.failed(.strayedBelowLevel)) }
+        case .needsOtherShard(let procedure):
+            coordinate(.mutation(.procedure(procedure)), completion) { completion(.failed(.needsOtherShardBelowLevel)) }
         case .localQuery(let query): return route(.query(query), isLocal: true, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
             scan(from: ScanCursor(rawValue: cursor), isLocal: isLocal, completion: completion) {
@@ -253,8 +253,8 @@ package final class Router: CommandService {
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void
     ) {
         let (cluster, executors): (ClusterDescription, [any CommandExecutor]) = (cluster, lanes)
-        if let wait = SplitWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
-        let split: () -> SplitCommand? = { SplitCommand(command, keys: keys, ordinals: ordinals) }
+        if let wait = FanOutWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
+        let split: () -> FanOutCommand? = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
         // `WATCH` need not begin for all keys at once. After `READONLY` each shard stands by itself.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
         if isWatch || isLocal, let split = split() { return split.execute(at: executors, isLocal: isLocal, completion: completion) }
@@ -302,10 +302,10 @@ package final class Router: CommandService {
         executor.execute(.mutation(.procedure(procedure)), isLocal: false) { [hasMerges = cluster.history.hasMerges] reply in
             guard reply == .keysElsewhere else { return completion(reply) }
             // Merges need the feature level at which the coordinator finds any key.
-            guard !hasMerges else { return completion(.strayed) }
+            guard !hasMerges else { return completion(.needsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
                 guard answer.transfers?.keepsApart(named) == true else { return completion(reply) }
-                completion(.strayed)
+                completion(.needsOtherShard)
             }
         }
     }
@@ -323,10 +323,10 @@ extension ServiceFailure {
     }
 
     fileprivate static func crossShardBelowLevel(_ cause: String) -> ServiceFailure {
-        .crossShard("\(cause): an atomic command can use several shards once every node runs decree \(FeatureLevel.third.release) or newer")
+        .crossShard("\(cause): an atomic command can use several shards once every node runs decree \(FeatureLevel.v3.release) or newer")
     }
 
-    fileprivate static let strayedBelowLevel: ServiceFailure = crossShardBelowLevel("the script uses a key of another shard")
+    fileprivate static let needsOtherShardBelowLevel: ServiceFailure = crossShardBelowLevel("the script uses a key of another shard")
     fileprivate static let allKeysBelowLevel: ServiceFailure = crossShardBelowLevel("the transaction has a command for all keys")
 }
 

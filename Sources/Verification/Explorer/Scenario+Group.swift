@@ -11,7 +11,7 @@ extension Scenario {
     }
 
     var replicatedSettings: ReplicatedSettings {
-        ReplicatedSettings(level: nextMembers == nil ? .first : .replicatedSettings, alpha: settings.alpha)
+        ReplicatedSettings(level: nextMembers == nil ? .v1 : .v2, alpha: settings.alpha)
     }
 
     private func incarnation(of node: NodeID) -> Incarnation {

@@ -151,7 +151,7 @@ final class EncodingService: CommandService {
         case .command(.mutation(.procedure)): completion(.failed(.unavailable("no scripts")))
         case .command(let command): completion(reply(to: command))
         case .localQuery(let query): completion(reply(to: .query(query)))
-        case .strayed: completion(.failed(.crossShard("there is one shard")))
+        case .needsOtherShard: completion(.failed(.crossShard("there is one shard")))
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             completion(reply(to: .query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database))))
         case .count: completion(reply(to: .query(.count)))

@@ -84,7 +84,7 @@ extension Group {
             stage == .bootstrapped ? [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: genesis))] : []
         for configuration in first { chosen.add(configuration) }
         var firstSettings: [ChosenSettings] = []
-        if stage == .ready, let level = bootstrap.firstLevels.common(to: genesis), level > .first {
+        if stage == .ready, let level = bootstrap.firstLevels.common(to: genesis), level > .v1 {
             chosen.firstLevel = min(level, settings.supportedLevel)
             firstSettings = [ChosenSettings(slot: .none, settings: ReplicatedSettings(level: chosen.firstLevel, alpha: settings.alpha))]
         }

@@ -67,9 +67,9 @@ extension Group {
         guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNoMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
         // A group that an earlier release began with witnesses may have lost a member before it could raise its level.
-        let supported: FeatureLevel = hasWitnesses ? max(level, .replicatedSettings) : level
+        let supported: FeatureLevel = hasWitnesses ? max(level, .v2) : level
         guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
-        if newcomer.life.incarnation.isWitness, supported < .replicatedSettings { return .refused(.levelIsTooLow) }
+        if newcomer.life.incarnation.isWitness, supported < .v2 { return .refused(.levelIsTooLow) }
         // The lost life loses its vote at once. Otherwise no replica could make up for that vote while the learner catches up.
         let next = newest.next(with: Configuration.Member(newcomer.life, isVoter: false))
         // Every quorum has to hold a full replica, both while the newcomer learns and once it votes.
@@ -95,7 +95,7 @@ extension Group {
 
     private func refusal(ofMembers nodes: [NodeID]) -> ReplacementRefusal? {
         guard leadership?.isStable == true, let newest = chosen.newest else { return .doesNotLead }
-        guard level >= .replicatedSettings else { return .levelIsTooLow }
+        guard level >= .v2 else { return .levelIsTooLow }
         let missing = nodes.filter { newest.member($0) == nil }
         let newcomers = missing.compactMap { peers.newcomer(at: $0) }
         guard newcomers.count == missing.count else { return .hasNoNewcomer }

@@ -64,7 +64,7 @@ extension Group {
     /// A peer's messages count once that peer has answered the handshake, and all others have answered or timed out.
     private mutating func hasFinishedHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
-        if level == .first { peers.markAnswered(sender) }
+        if level == .v1 { peers.markAnswered(sender) }
         guard peers[sender]?.hasAnswered == false else { return handshake.hasFinished(with: peers, at: now) }
         introduce(to: sender, wantsAnswer: true, &output)
         return false
@@ -89,7 +89,7 @@ extension Group {
         if !isBootstrapped { peers.include([sender.node]) }
         guard let known = peers[sender.node] else { return false }
         if envelope.to.boot == identity.boot {
-            if message.recollection != nil || level == .first { peers.markAnswered(sender.node) }
+            if message.recollection != nil || level == .v1 { peers.markAnswered(sender.node) }
         } else if handshake.isRequired, !message.wantsAnswer, known.pendingBoot == .unknown {
             introduce(to: sender.node, wantsAnswer: false, &output)
         }

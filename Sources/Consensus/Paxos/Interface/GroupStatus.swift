@@ -15,9 +15,9 @@ package struct GroupStatus: Hashable, Sendable {
     package internal(set) var isReadable = false
     package internal(set) var refusesWrites = false
     /// The group's level. A non-member may not know it, and reports what the members' programs support.
-    package internal(set) var level = FeatureLevel.first
+    package internal(set) var level = FeatureLevel.v1
     /// The level that all first members support. The first leader puts it into the log.
-    package internal(set) var firstLevel: FeatureLevel = .first
+    package internal(set) var firstLevel: FeatureLevel = .v1
     package internal(set) var chosenUpTo = Slot.none
     /// Whether this leader has proposed something that is not known to be chosen.
     package internal(set) var hasOpenProposals = false

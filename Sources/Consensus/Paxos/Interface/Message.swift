@@ -110,7 +110,7 @@ package struct Introduction: Hashable, Sendable {
     package let wantsAnswer: Bool
 
     package init(
-        stage: Stage, members: [Configuration.Member], origin: Origin = .empty, supportedLevel: FeatureLevel = .first,
+        stage: Stage, members: [Configuration.Member], origin: Origin = .empty, supportedLevel: FeatureLevel = .v1,
         recollection: Recollection? = nil, wantsAnswer: Bool
     ) {
         self.stage = stage
@@ -297,7 +297,7 @@ package struct HeartbeatReply: Hashable, Sendable {
 
     package init(
         ballot: Ballot, sentAt: Instant, acknowledgement: Acknowledgement, chosenUpTo: Slot, appliedUpTo: Slot, probe: Instant,
-        hasRoom: Bool = true, supportedLevel: FeatureLevel = .first, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil,
+        hasRoom: Bool = true, supportedLevel: FeatureLevel = .v1, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil,
         syncTime: TimeSpan? = nil
     ) {
         self.ballot = ballot

@@ -56,7 +56,7 @@ struct Bootstrap: Hashable, Sendable {
 
     var stage: Stage { membership.stage }
     var firstPeers: [NodeID] { firstMembers.filter { $0 != identity.node } }
-    var lowestMemberLevel: FeatureLevel { levels.values.min() ?? .first }
+    var lowestMemberLevel: FeatureLevel { levels.values.min() ?? .v1 }
 
     /// The nodes to send introductions to.
     var recipients: [NodeID] { firstPeers + (asksAllNodes ? otherNodes.filter { !withoutReplica.contains($0) } : []) }
@@ -119,7 +119,7 @@ struct Bootstrap: Hashable, Sendable {
 
     mutating func receive(_ message: Introduction, from sender: ReplicaIdentity, _ output: inout Output) -> Action? {
         // An older release would treat a witness as a full replica.
-        guard !identity.incarnation.isWitness || message.supportedLevel >= .replicatedSettings else { return nil }
+        guard !identity.incarnation.isWitness || message.supportedLevel >= .v2 else { return nil }
         // Only replicas with the same origin bootstrap together. Once a group exists, its log or a snapshot brings what a replica lacks.
         if stage.isBeforeBootstrap, message.stage.isBeforeBootstrap, message.origin != origin {
             if withOtherOrigin.appendIfAbsent(sender.node) { output.notices.append(.differsInOrigin(sender.node)) }

@@ -20,12 +20,12 @@ struct ChosenPrefix: Hashable, Sendable {
         stamp = state.stampAtChosen
         configurations = state.configurations
         settings = state.settings.filter { $0.slot > .none }
-        firstLevel = state.settings.first { $0.slot == .none }?.settings.level ?? .first
+        firstLevel = state.settings.first { $0.slot == .none }?.settings.level ?? .v1
         alpha = state.settings.last?.settings.alpha ?? defaults.alpha
         supportedLevel = defaults.supportedLevel
     }
 
-    var level: FeatureLevel { settings.last?.settings.level ?? .first }
+    var level: FeatureLevel { settings.last?.settings.level ?? .v1 }
     var newest: Configuration? { configurations.last?.configuration }
 
     /// The configurations that may govern open slots.

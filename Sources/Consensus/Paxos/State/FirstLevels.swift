@@ -9,13 +9,13 @@ struct FirstLevels: Hashable, Sendable {
 
     /// What a ready replica says that it supports. From the fourth level on it speaks for all first members, since they need not all
     /// reach each other. Earlier releases speak only for themselves.
-    static func announced(firstLevel: FeatureLevel, supported: FeatureLevel) -> FeatureLevel { max(firstLevel, min(supported, .third)) }
+    static func announced(firstLevel: FeatureLevel, supported: FeatureLevel) -> FeatureLevel { max(firstLevel, min(supported, .v3)) }
 
     mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
         // Every link begins with the wire version of release 0.1.0, which has no level. Only that release has starts without a number.
         guard message.recollection != nil || !sender.boot.hasNumber else { return }
-        let isOfAll: Bool = message.stage == .ready && message.supportedLevel >= .fourth
-        for life in isOfAll ? message.members.map(\.life) : [sender.life] where levels[life] ?? .first <= message.supportedLevel {
+        let isOfAll: Bool = message.stage == .ready && message.supportedLevel >= .v4
+        for life in isOfAll ? message.members.map(\.life) : [sender.life] where levels[life] ?? .v1 <= message.supportedLevel {
             levels = levels.filter { $0.key.node != life.node }
             levels[life] = message.supportedLevel
         }
@@ -24,6 +24,6 @@ struct FirstLevels: Hashable, Sendable {
     /// The highest level that all these members support. Nil while that is unknown.
     func common(to members: [Configuration.Member]) -> FeatureLevel? {
         let known: [FeatureLevel] = members.compactMap { levels[$0.life] }
-        return known.count == members.count || known.contains(.first) ? known.min() : nil
+        return known.count == members.count || known.contains(.v1) ? known.min() : nil
     }
 }

@@ -26,7 +26,7 @@ struct Recovery {
             // A value that may have been chosen keeps its stamp. The entries before it were proposed under its ballot, or recovered by a
             // leader that knew it, so their stamps are not later. If a stamp would decrease, the value was not chosen, and may be changed.
             stamp = max(stamp, row.entry.stamp)
-            append(level < .third && Self.wasNeverSent(row, chosen) ? .noOperation : row.entry.content)
+            append(level < .v3 && Self.wasNeverSent(row, chosen) ? .noOperation : row.entry.content)
         }
         if recovered.last.map({ $0.slot < window }) ?? true { ownEntry = next }
         while next <= ownEntry ?? window { append(.noOperation) }

@@ -6,23 +6,23 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package init(rawValue: UInt16) { self.rawValue = rawValue }
 
     /// What release 0.1.0 does. A group whose log names no level has this one.
-    package static let first = FeatureLevel(rawValue: 1)
+    package static let v1 = FeatureLevel(rawValue: 1)
     /// The group keeps its settings in its log.
-    package static let replicatedSettings = FeatureLevel(rawValue: 2)
+    package static let v2 = FeatureLevel(rawValue: 2)
     /// What release 0.3.0 adds: docs/upgrading.md has the list.
-    package static let third = FeatureLevel(rawValue: 3)
+    package static let v3 = FeatureLevel(rawValue: 3)
     /// What release 0.4.0 adds.
-    package static let fourth = FeatureLevel(rawValue: 4)
+    package static let v4 = FeatureLevel(rawValue: 4)
 
     /// The highest level that this program supports.
-    package static let newest: FeatureLevel = fourth
+    package static let newest: FeatureLevel = v4
 
     /// The oldest release that supports this level. For a level above `newest`, this program can't know it.
     package var release: String {
         switch self {
-        case ...FeatureLevel.first: "0.1.0"
-        case .replicatedSettings: "0.2.0"
-        case .third: "0.3.0"
+        case ...FeatureLevel.v1: "0.1.0"
+        case .v2: "0.2.0"
+        case .v3: "0.3.0"
         default: "0.4.0"
         }
     }

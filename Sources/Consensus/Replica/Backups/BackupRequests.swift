@@ -59,7 +59,7 @@ final class BackupRequests {
 
     /// A follower asks its leader, whose port for clients may be full or out of the backup's reach.
     func findEnd(through clients: any ClientPort, completion: @escaping (AdministrationReply) -> Void) {
-        guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .third else {
+        guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .v3 else {
             return findEnd(completion: completion)
         }
         clients.execute(.query(.logEnd)) { reply in

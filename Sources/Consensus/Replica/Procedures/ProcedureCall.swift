@@ -24,11 +24,11 @@ final class ProcedureCall: Sendable {
 
     /// What the log gets in its place. The effects answer with the script's reply. Under a lower limit on answers, their commands would act
     /// differently from what the script has seen. `offset` is the one under which the script got its time.
-    func entry(_ effects: Transaction, _ premises: Premises, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand {
+    func entry(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand {
         SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous,
-            mutation: .transaction(level >= .third ? effects.resting(on: premises) : effects), time: offset.groupTime(of: premises.time),
-            answerBytesMax: level >= .third ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .third ? workMax : nil)
+            mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects), time: offset.groupTime(of: preconditions.time),
+            answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workMax : nil)
     }
 
     /// Effects whose condition never holds. The client's node gets the outcome that the session has kept, learns that another shard has

@@ -106,23 +106,23 @@ private struct Run {
         let offset: ClockOffset = machine.clockOffset
         let time = max(offset.shardTime(of: max(moment.time, tail.time)), tail.table.base.time)
         guard isNext(call.id, call.previous, call.answeredBelow) else {
-            let entry = call.entry(call.noEffects(), Premises(time: time), offset, at: .third)
+            let entry = call.entry(call.noEffects(), Preconditions(time: time), offset, at: .v3)
             tail.append(entry, number: number, isCarriedOut: false)
             return .entry(entry.bytes)
         }
         guard let (result, rows) = try run(call.procedure, at: time, showsOnlyApplied: false) else { return .slow }
         if let reply = try reply(asRead: call.procedure, result.effects, rows) {
             tail.pass(call.id)
-            return .read(reply: reply) { [premises = rows.premises] in call.entry(result.transaction, premises, offset, at: .third) }
+            return .read(reply: reply) { [preconditions = rows.preconditions] in call.entry(result.transaction, preconditions, offset, at: .v3) }
         }
         // A refusal would cost the session's later commands a retry, and among them may be the deletes that make room.
         if moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
             tail.pass(call.id)
             let entry = call.entry(
-                Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Premises(time: time), offset, at: .third)
+                Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Preconditions(time: time), offset, at: .v3)
             return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
         }
-        let entry = call.entry(result.transaction, rows.premises, offset, at: .third)
+        let entry = call.entry(result.transaction, rows.preconditions, offset, at: .v3)
         tail.append(entry, number: number, isCarriedOut: true)
         // The next script will probably need these keys too.
         if rows.usesUnapplied, !result.effects.isReadOnly, let changes = result.changes { try tail.stageLast(changes) }

@@ -30,7 +30,7 @@ final class ProcedureView: ProcedureRows {
     /// Other writes may come between its reads.
     private var checksRows: Bool
     let featureLevel: UInt16
-    private(set) var premises: Premises
+    private(set) var preconditions: Preconditions
     private(set) var failure: Failure?
     /// Whether a row came from effects that were not applied.
     private(set) var usesUnapplied = false
@@ -50,7 +50,7 @@ final class ProcedureView: ProcedureRows {
         at time: UInt64, featureLevel: UInt16, isExclusive: Bool, unapplied: @escaping () -> UnappliedEffects,
         table: @escaping (Query, @escaping (Outcome?) -> Void) -> Void
     ) {
-        premises = Premises(time: time)
+        preconditions = Preconditions(time: time)
         self.featureLevel = featureLevel
         self.isExclusive = isExclusive
         checksRows = !isExclusive
@@ -110,7 +110,7 @@ final class ProcedureView: ProcedureRows {
         }
     }
 
-    private func existing(_ row: FoundRow?) -> FoundRow? { isDue(row?.expiresAt, at: premises.time) ? nil : row }
+    private func existing(_ row: FoundRow?) -> FoundRow? { isDue(row?.expiresAt, at: preconditions.time) ? nil : row }
 
     private func remember(_ row: FoundRow?, of key: [UInt8]) {
         found.append((key, row))
@@ -128,9 +128,9 @@ final class ProcedureView: ProcedureRows {
             readAllKeys(query, completion)
         case .libraries:
             read(query) { [self] outcome in
-                let digest = Premises.digest(of: outcome)
-                guard digest == premises.libraries ?? digest else { return fail(.conflict) }
-                premises.libraries = digest
+                let digest = Preconditions.digest(of: outcome)
+                guard digest == preconditions.libraries ?? digest else { return fail(.conflict) }
+                preconditions.libraries = digest
                 completion(outcome)
             }
         default: read(query, then: completion)
@@ -152,9 +152,9 @@ final class ProcedureView: ProcedureRows {
             return
         }
         read(.keySet, and: query) { [self] keySet, outcome in
-            let digest = Premises.digest(of: keySet)
-            guard digest == premises.keySet ?? digest else { return fail(.conflict) }
-            premises.keySet = digest
+            let digest = Preconditions.digest(of: keySet)
+            guard digest == preconditions.keySet ?? digest else { return fail(.conflict) }
+            preconditions.keySet = digest
             completion(outcome)
         }
     }

@@ -125,7 +125,7 @@ final class Procedures {
 
     private func startJob() {
         // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
-        guard let quick = port.quick, replica.status.level >= .third, let time = replica.expiry.time else {
+        guard let quick = port.quick, replica.status.level >= .v3, let time = replica.expiry.time else {
             replica.proposals.resolve(reached: 0) { _, call in runSlowly(call) }
             return
         }

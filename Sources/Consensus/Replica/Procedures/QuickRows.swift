@@ -7,7 +7,7 @@ package import ShardState
 package final class QuickRows {
     /// The group's, in milliseconds since 1970.
     package let time: UInt64
-    private(set) var premises: Premises
+    private(set) var preconditions: Preconditions
     /// Whether an unapplied command names a key that the procedure has used.
     private(set) var usesUnapplied: Bool = false
     /// Whether a key or field that the procedure has used expires between the log's time and its own. Another leader might still find it.
@@ -20,7 +20,7 @@ package final class QuickRows {
 
     /// With `showsOnlyApplied` the unapplied commands are ignored.
     init(_ tail: LogTail, _ machine: StateMachine, at time: UInt64, showsOnlyApplied: Bool, stepsMax: Int) {
-        (self.tail, self.machine, self.time, premises) = (tail, machine, time, Premises(time: time))
+        (self.tail, self.machine, self.time, preconditions) = (tail, machine, time, Preconditions(time: time))
         (tail.table.time, tail.table.stepsLeft, tail.table.showsOnlyBase) = (time, stepsMax, showsOnlyApplied)
     }
 
@@ -62,7 +62,7 @@ package final class QuickRows {
             switch query {
             case .libraries:
                 let outcome = try machine.answer(query, from: tail.table)
-                premises.libraries = Premises.digest(of: outcome)
+                preconditions.libraries = Preconditions.digest(of: outcome)
                 return outcome
             case .modifiedSlots(let keys) where !keys.contains(where: tail.concerns) && !machine.deferred.lock(query):
                 return try machine.answer(query, from: tail.table)

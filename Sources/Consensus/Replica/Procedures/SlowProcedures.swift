@@ -120,7 +120,7 @@ final class SlowProcedures {
                 continue
             }
             guard call.id.sequence > settledUpTo[call.id.session] ?? 0 else {
-                propose(call.noEffects(), for: waiting.removeFirst().call, Premises(time: time))
+                propose(call.noEffects(), for: waiting.removeFirst().call, Preconditions(time: time))
                 continue
             }
             // To end a hold for one procedure would cost the next exclusive one another commit.
@@ -157,10 +157,10 @@ final class SlowProcedures {
         case (nil, let result?) where result.isStopped && isEarly:
             propose(
                 Transaction(conditions: [], expected: view.expectedRows, commands: [], reply: result.effects.reply), for: call,
-                view.premises)
+                view.preconditions)
         case (nil, let result?):
-            propose(result, for: call, result.isStopped ? Premises(time: view.premises.time) : view.premises)
-        case (.moved(let keys)?, _): propose(call.noEffects(naming: keys), for: call, Premises(time: view.premises.time))
+            propose(result, for: call, result.isStopped ? Preconditions(time: view.preconditions.time) : view.preconditions)
+        case (.moved(let keys)?, _): propose(call.noEffects(naming: keys), for: call, Preconditions(time: view.preconditions.time))
         case (.conflict?, _) where !view.isExclusive:
             contended.add(call.procedure.keys, at: now)
             repeatExclusively(call)
@@ -179,12 +179,12 @@ final class SlowProcedures {
 
     private func repeatExclusively(_ call: ProcedureCall) { waiting.prepend(Waiting(call: call, isExclusive: true)) }
 
-    private func propose(_ effects: Transaction, for call: ProcedureCall, _ premises: Premises) {
-        propose(ProcedureResult(transaction: effects, written: [], deletesAll: false), for: call, premises)
+    private func propose(_ effects: Transaction, for call: ProcedureCall, _ preconditions: Preconditions) {
+        propose(ProcedureResult(transaction: effects, written: [], deletesAll: false), for: call, preconditions)
     }
 
-    private func propose(_ result: ProcedureResult, for call: ProcedureCall, _ premises: Premises) {
-        let (id, entry) = (call.id, call.entry(result.transaction, premises, clockOffset, at: replica.status.level).bytes)
+    private func propose(_ result: ProcedureResult, for call: ProcedureCall, _ preconditions: Preconditions) {
+        let (id, entry) = (call.id, call.entry(result.transaction, preconditions, clockOffset, at: replica.status.level).bytes)
         if let refusal = replica.refusal(of: entry) { return refuse(call, refusal) }
         awaitedKeys[id] = nil
         replica.sessions.logged(id.sequence, of: id.session)
@@ -193,7 +193,7 @@ final class SlowProcedures {
         replica.timing.requestIteration()
         // Another call of a script that lists keys would be slow too. It shares this hold, or it would cost a commit of its own.
         let next = replica.proposals.takeParked(of: id.session) {
-            premises.keySet != nil && $0.procedure.requests.first?.prefix(2) == call.procedure.requests.first?.prefix(2)
+            preconditions.keySet != nil && $0.procedure.requests.first?.prefix(2) == call.procedure.requests.first?.prefix(2)
         }
         if let next { waiting.append(Waiting(call: next, isExclusive: true)) } else { replica.proposals.resume(id.session) }
     }

@@ -49,7 +49,7 @@ final class SnapshotExchange {
 
     private var timing: any TimingPort { replica.timing }
     /// The voters to compare with; nil while the program of some member can't compare.
-    private var electorate: Electorate? { replica.status.level >= .replicatedSettings ? replica.tableElectorate : nil }
+    private var electorate: Electorate? { replica.status.level >= .v2 ? replica.tableElectorate : nil }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var progress: SnapshotFetch.Progress? { fetch.progress }

@@ -193,7 +193,7 @@ package final class KeySender {
         let current = run
         return { [weak self] reply in
             guard let self, run == current else { return }
-            if reply == .failed(.below(.third)) { return retryLater(after: Self.pauseForUpgrade) }
+            if reply == .failed(.below(.v3)) { return retryLater(after: Self.pauseForUpgrade) }
             guard case .outcome(let outcome) = reply else { return retryLater() }
             if case .failed(let failure) = outcome {
                 if failure == .locked || failure == .undecided { return then(outcome) }

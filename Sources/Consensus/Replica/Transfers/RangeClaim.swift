@@ -34,7 +34,7 @@ final class RangeClaim {
     }
 
     /// The leader is about to know more. A script that strayed now would be taken for one across shards from then on.
-    var holdsScripts: Bool { hidesMergedKeys && replica.status.level >= .third }
+    var holdsScripts: Bool { hidesMergedKeys && replica.status.level >= .v3 }
 
     func use(_ next: ShardServer.Settings) {
         settings = next
@@ -45,7 +45,7 @@ final class RangeClaim {
 
     func tick() {
         guard !isRecorded else { return }
-        let leads = replica.status.level >= .third ? replica.status.leads : nil
+        let leads = replica.status.level >= .v3 ? replica.status.leads : nil
         if leads != ballot { (ballot, deadline) = (leads, leads == nil ? .distantFuture : replica.timing.now) }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture

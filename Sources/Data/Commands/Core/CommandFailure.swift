@@ -9,7 +9,7 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case alreadyAnswered = 5
     /// The session holds as many unanswered outcomes as it may; this attempt was not applied.
     case sessionFull = 6
-    /// The command sent before this one has not been applied, or a script's premises do not hold. This attempt was not applied.
+    /// The command sent before this one has not been applied, or a script's preconditions do not hold. This attempt was not applied.
     case outOfOrder = 7
     case notADecimal = 8
     case notFinite = 9

@@ -15,7 +15,7 @@ struct CommandRun {
 
     /// Nil if the command needs more steps. `step` is the slot of the present entry.
     mutating func proceed<Base: Rows>(
-        at step: UInt64, _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        at step: UInt64, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
         let (now, isFirst) = (rows.time, exchange(&progress.lastStep, with: step) == 0)
         defer { rows.advance(to: now) }
@@ -39,7 +39,7 @@ struct CommandRun {
 
     /// Nil for a write, which finds out by itself whether it is short.
     private mutating func performIfShort<Base: Rows>(
-        _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
         // A write without a limit in its entry has the rules of an earlier release, or is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation) { return nil }
@@ -62,7 +62,7 @@ struct CommandRun {
                 return try interpreter.perform(command, slot: slot, on: &rows)
             }
             // Its conditions hold, and its keys are locked from here on. The attempt has used up this turn.
-            progress.time = transaction.premises?.time ?? progress.time
+            progress.time = transaction.preconditions?.time ?? progress.time
             return nil
         }
     }
@@ -76,7 +76,7 @@ struct CommandRun {
     }
 
     private mutating func proceed<Base: Rows>(
-        _ transaction: Transaction, _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        _ transaction: Transaction, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
         for part in transaction.commands[progress.doneCount...] {
             guard room > 0 else { return nil }

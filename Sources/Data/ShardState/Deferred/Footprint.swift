@@ -48,7 +48,7 @@ package struct Footprint: Hashable, Sendable {
         case .query(.read(let operation)): add(operation)
         case .mutation(.write(let write)): add(write.operation)
         case .mutation(.removeExpired(let keys)), .mutation(.watchAbsent(let keys)): for key in keys { write(key) }
-        case .query(.premises(let premises)): if premises.keySet != nil { wholeDatabases.read = Self.allDatabases }
+        case .query(.preconditions(let preconditions)): if preconditions.keySet != nil { wholeDatabases.read = Self.allDatabases }
         case .query(let query):
             if command.concernsAllKeys { wholeDatabases.read = Self.allDatabases }
             for key in query.keys.all { read(key) }

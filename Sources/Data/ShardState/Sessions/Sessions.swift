@@ -71,7 +71,7 @@ package struct Sessions: Sendable {
     /// Has to follow directly after `admit` has returned `fresh`.
     package mutating func keep(_ outcome: Outcome, of command: SessionCommand, at index: Int) {
         precondition(entries[index].session.id == command.session, "an outcome is kept in its own session")
-        // A script whose premises have failed, or a command for which `DeferredCommands` has no room, keeps its sequence for
+        // A script whose preconditions have failed, or a command for which `DeferredCommands` has no room, keeps its sequence for
         // the next attempt, and the commands behind it wait for that.
         if case .failed(.outOfOrder) = outcome { return }
         var kept = outcome

@@ -11,7 +11,7 @@ struct Participant {
     let slot: UInt64
 
     func perform<Base: Rows>(
-        _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter, on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         switch step {
         case .lock(let id, _, _): return try request(id, mayWait: true, &deferred, interpreter, rows)
@@ -85,7 +85,7 @@ struct Participant {
     /// The part's commands meet the rows and the time of its prepare again, so they have the same results.
     private func commit<Base: Rows>(
         _ id: TransactionID, _ slots: [PreparedSlot], _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter,
-        on rows: inout Base, report: (Turn, inout Base) throws -> Void
+        on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         guard let part = deferred.parts[id], part.open.isUndecided else { return .done }
         deferred.parts[id] = TransactionPart(

@@ -70,7 +70,7 @@ struct AppliedTable: ~Copyable {
     var backlog: [TableWork] = []
     var waitingReads: WaitingReads = WaitingReads()
     private let readWorkMax: Int
-    private(set) var turns: TurnRecorder
+    private(set) var recorder: ApplyRecorder
     private var reportedWantsStep: Bool = false
     /// A snapshot is about to replace this table.
     var isPaused = false
@@ -127,8 +127,8 @@ struct AppliedTable: ~Copyable {
         writtenAbsentKeys = memory.writtenAbsentKeys
         writtenDeferred = memory.writtenDeferred
         writtenParts = memory.writtenParts
-        turns = TurnRecorder(node: memory.state.owner.node)
-        turns.owesAllParts = !memory.machine.deferred.parts.all.isEmpty
+        recorder = ApplyRecorder(node: memory.state.owner.node)
+        recorder.owesAllParts = !memory.machine.deferred.parts.all.isEmpty
         writtenLibraries = memory.writtenLibraries
         writtenTransfers = memory.writtenTransfers
     }
@@ -166,7 +166,7 @@ struct AppliedTable: ~Copyable {
 
     mutating func beginApplying(isAnswered: Bool, notesChanges: Bool) {
         rows.noteChanges(isAnswered && notesChanges)
-        turns.isAnswering = isAnswered
+        recorder.isAnswering = isAnswered
     }
 
     /// Whether there are deferred commands, and memory for their next step. Nil if that has not changed since the last call.
@@ -176,7 +176,7 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Nil if no part of a transaction across shards has changed since the last call.
-    func takePartChanges() -> PartChanges? { turns.takePartChanges(all: machine.deferred.parts.all.map(\.open)) }
+    func takePartChanges() -> PartChanges? { recorder.takePartChanges(all: machine.deferred.parts.all.map(\.open)) }
 
     /// More entries or queries than these are worth waking a thread.
     static let briefCountMax = 16
@@ -233,7 +233,7 @@ struct AppliedTable: ~Copyable {
             invariant(slotted.slot == state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
             if case .command(let bytes) = slotted.entry.content, !state.incarnation.isWitness {
                 outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
-                turns.moveLate(to: &outcomes)
+                recorder.moveLate(to: &outcomes)
                 schedule.hasCommands = true
             }
             state.appliedUpTo = slotted.slot
@@ -302,7 +302,7 @@ struct AppliedTable: ~Copyable {
             if case .read(let read) = query, read.isLong { throw TooMuchWork() }
             return try rows.answer(query, at: time, machine)
         } catch is TooMuchWork {
-            let isAdded = try turns.longReads.add({ [machine] in .query(number: $0, query, time, machine) }, over: rows, at: appliedUpTo)
+            let isAdded = try recorder.longReads.add({ [machine] in .query(number: $0, query, time, machine) }, over: rows, at: appliedUpTo)
             return isAdded ? .failed(.takesLong) : nil
         }
     }
@@ -358,11 +358,11 @@ struct AppliedTable: ~Copyable {
         default: break
         }
         do {
-            let outcome = try machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [turns] in
-                try turns.record($0, &$1)
+            let outcome = try machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [recorder] in
+                try recorder.record($0, &$1)
             }
             if case .step = command.mutation { return .step }
-            if command.mutation.bringsFlush { turns.noteFlush(in: state.owner.shardName, at: slot, outcome) }
+            if command.mutation.bringsFlush { recorder.noteFlush(in: state.owner.shardName, at: slot, outcome) }
             return AppliedCommand(
                 session: command.session, sequence: command.sequence, outcome: outcome, changes: rows.takeChanges(of: command.mutation))
         } catch {
@@ -437,8 +437,8 @@ struct AppliedTable: ~Copyable {
     mutating func take(over other: inout AppliedTable) {
         backlog = other.takeBacklog()
         waitingReads = other.waitingReads
-        (turns, reportedWantsStep) = (other.turns, other.reportedWantsStep)
-        turns.owesAllParts = true
+        (recorder, reportedWantsStep) = (other.recorder, other.reportedWantsStep)
+        recorder.owesAllParts = true
         flushes = other.flushes
         schedule.takesOver(from: other.schedule)
     }

@@ -218,7 +218,7 @@ package final class TableStore: TablePort, Sendable {
             after.needsInterval = table.beginsInterval()
             // Before `applied`, so that the leader proposes no step too many.
             if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
-            for (read, view) in table.turns.longReads.takeAdded() { after.continuations.append { [self] in answer(read, from: view) } }
+            for (read, view) in table.recorder.longReads.takeAdded() { after.continuations.append { [self] in answer(read, from: view) } }
             return after
         }
         if let after { finish(after) }
@@ -230,7 +230,7 @@ package final class TableStore: TablePort, Sendable {
                 guard !table.isClosing else { return }
                 runWithFollowUp { (table, after) throws(StorageError) in
                     if let error { throw error }
-                    table.turns.longReads.firstIsDone()
+                    table.recorder.longReads.firstIsDone()
                     if exchange(&table.waitingReads.awaitsRoom, with: false) { try perform([.waitingReads], &table, &after) }
                 }
             }
@@ -335,7 +335,7 @@ package final class TableStore: TablePort, Sendable {
         guard isAnswered, let last = waiting.isEmpty ? entries.last?.slot : table.appliedUpTo else { return }
         if count > 0 || waiting.isEmpty { after.events.append(.applied(upTo: last, outcomes)) }
         after.events += hashes.map(StorageEvent.hashed)
-        for line in table.turns.takeNotices() { after.continuations.append { [handlers] in handlers.noticed(line) } }
+        for line in table.recorder.takeNotices() { after.continuations.append { [handlers] in handlers.noticed(line) } }
         if let expiry = table.earlierExpiry() { after.events.append(.expiry(expiry)) }
     }
 }

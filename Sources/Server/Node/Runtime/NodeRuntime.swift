@@ -42,7 +42,7 @@ final class NodeRuntime {
                 now: { BootClock.now },
                 later: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
         router.host = host
-        router.coordinate(with: parts.scripts.spanningPort(on: eventLoop))
+        router.coordinate(with: parts.scripts.crossShardPort(on: eventLoop))
         router.map = host.executor(ClusterDescription.mapID)
         shards.router = router
         let gateway = Gateway(

@@ -137,7 +137,7 @@ final class NodeRuntimeHandle: Sendable {
     /// A node without a replica of the map may not know that.
     func hasMapOfEarlierRelease() async -> Bool {
         let level: UInt16? = try? await first.eventLoop.submit { [first] in first.value.mapLevel }.get()
-        return 1..<FeatureLevel.third.rawValue ~= level ?? 0
+        return 1..<FeatureLevel.v3.rawValue ~= level ?? 0
     }
 
     /// May be called on any thread.

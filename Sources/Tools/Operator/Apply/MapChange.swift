@@ -240,8 +240,8 @@ extension ClusterStatus {
     /// A node that does not answer shows only in the level of its groups. A new group is never at the second level.
     fileprivate var showsEarlierRelease: Bool {
         withMap.nodes.compactMap(\.status).contains { node in
-            node.supportedFeatureLevel ?? 0 < FeatureLevel.third.rawValue
-                || node.shards.contains { $0.featureLevel == FeatureLevel.replicatedSettings.rawValue && !$0.voters.allSatisfy(answers) }
+            node.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue
+                || node.shards.contains { $0.featureLevel == FeatureLevel.v2.rawValue && !$0.voters.allSatisfy(answers) }
         }
     }
 }

@@ -85,7 +85,7 @@ final class ConnectedNodes: BackupSource {
 
     /// Tells the cluster until when a backup has all writes. That is only for its status, so a failure does not count.
     func noteBackup(until time: UInt64, in status: ClusterStatus) {
-        guard let node = status.nodes.first(where: { $0.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue }) else { return }
+        guard let node = status.nodes.first(where: { $0.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.v3.rawValue }) else { return }
         _ = try? ask(node.client, ["SNAPSHOT", "SAVED", String(max(wallMilliseconds, time) - time)], seconds: 2, meanwhile: {})
     }
 

@@ -37,7 +37,7 @@ package final class ContinuousBackup {
     /// Returns only with an error that waiting can't mend.
     package func run() throws {
         let status: ClusterStatus = try source.status()
-        if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.third.rawValue } ?? false }) {
+        if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
             throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
         }
         if let other = names.first(where: { !["LOCK", "lost+found"].contains($0) && !Self.isGeneration($0) }) {

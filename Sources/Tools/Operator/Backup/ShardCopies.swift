@@ -153,11 +153,11 @@ extension ClusterStatus {
 
     /// A release without `DECREE LOG` keeps its groups below the level of transactions across shards.
     func backupNeedsLog(of shard: String) -> Bool {
-        let isNew: Bool = replicas(of: shard).allSatisfy { $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.third.rawValue }
+        let isNew: Bool = replicas(of: shard).allSatisfy { $0.node.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.v3.rawValue }
         return shardNames.count > 1 && (isNew || takesTransactions(shard))
     }
 
     fileprivate func takesTransactions(_ shard: String) -> Bool {
-        replicas(of: shard).contains { $0.replica.featureLevel ?? 0 >= FeatureLevel.third.rawValue }
+        replicas(of: shard).contains { $0.replica.featureLevel ?? 0 >= FeatureLevel.v3.rawValue }
     }
 }

@@ -41,7 +41,7 @@ package struct MajorityRecovery {
             throw .configuration("\(other) has survived too, and may have writes that \(survivor.node) lacks: \(manual)")
         }
         // The node does the work itself, and release 0.3.0 leaves out the replicas that joined their groups later.
-        guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.fourth.rawValue else {
+        guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.v4.rawValue else {
             throw .configuration("\(survivor.node) runs decree \(survivor.version), which can't recover: start it with this release first")
         }
         // Whether these have keys shows only in the tables.

@@ -98,7 +98,7 @@ package struct Replacement {
         guard member.incarnation == own.incarnation else {
             // Nodes of earlier releases keep the replica that they have.
             let level: UInt16 = status.nodes.first { $0.name == node }?.status?.supportedFeatureLevel ?? 0
-            let isMadeAgain: Bool = own.hasKeys == member.isWitness && own.lastSlot == 0 && level >= FeatureLevel.fourth.rawValue
+            let isMadeAgain: Bool = own.hasKeys == member.isWitness && own.lastSlot == 0 && level >= FeatureLevel.v4.rawValue
             return isMadeAgain ? .needsReplica(isWitness: member.isWitness) : .ask(leader: leader)
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .hasForgotten }

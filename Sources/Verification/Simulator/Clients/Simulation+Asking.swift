@@ -97,7 +97,7 @@ extension Simulation {
         life.perform { [unowned life, unowned self] in
             router.execute(request.serviceRequest) { answer in
                 // A replica that lags at the first feature level knows of no transfers, so its node can't find the keys either.
-                let isBehind = isStale || life.shards.contains { $0.openServer?.featureLevel == FeatureLevel.first.rawValue }
+                let isBehind = isStale || life.shards.contains { $0.openServer?.featureLevel == FeatureLevel.v1.rawValue }
                 let isElsewhere = isBehind && answer == .outcome(.failed(.keysElsewhere))
                 if isElsewhere { self.count("refused for a stale map") }
                 let reply = isElsewhere ? ServiceReply.failed(.unavailable("the keys have moved")) : request.reply(answer)

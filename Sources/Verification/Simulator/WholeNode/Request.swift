@@ -9,7 +9,7 @@ struct Request {
         case transaction, script, loadedScript, function
         case scriptInTransaction
         /// A script that may use keys of several shards. A node takes it out of its pipeline, so the other scripts have another text.
-        case spanningScript
+        case crossShardScript
         /// It begins with a command that concerns no keys.
         case transactionWithEcho
 
@@ -71,7 +71,7 @@ struct Request {
             switch way {
             case .plain: []
             case .transaction, .transactionWithEcho: [.transaction]
-            case .script, .loadedScript, .spanningScript: [.script]
+            case .script, .loadedScript, .crossShardScript: [.script]
             case .function: [.function]
             case .scriptInTransaction: [.script, .transaction]
             }
@@ -86,7 +86,7 @@ struct Request {
         case .transaction: [["MULTI"]] + commands + [["EXEC"]]
         case .transactionWithEcho: [["MULTI"], ["ECHO", "echo"]] + commands + [["EXEC"]]
         case .script: [["EVAL", Self.callEach] + arguments]
-        case .spanningScript: [["EVAL", "-- spanning\n" + Self.callEach] + arguments]
+        case .crossShardScript: [["EVAL", "-- spanning\n" + Self.callEach] + arguments]
         case .loadedScript: [["EVALSHA", hash] + arguments]
         case .function: [["FCALL", "each"] + arguments]
         case .scriptInTransaction: [["MULTI"], ["EVAL", Self.callEach] + arguments, ["EXEC"]]

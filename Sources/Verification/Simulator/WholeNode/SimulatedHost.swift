@@ -69,7 +69,7 @@ final class SimulatedHost {
 
     func start(_ router: Router) {
         router.host = self
-        router.coordinate(with: front.engine.spanningPort(on: front.loop))
+        router.coordinate(with: front.engine.crossShardPort(on: front.loop))
         router.map = executor(simulation.ordinal(of: ClusterDescription.mapID))
         front.start(router)
         pollMap()

@@ -100,7 +100,7 @@ enum WorkloadKind: String, CaseIterable {
         case .messages: MessageWorkload(space, variant: variant)
         case .feeds: FeedWorkload(space, variant: variant)
         case .bulk: BulkWorkload(space, variant: variant)
-        case .spans: SpanningWorkload(space, variant: variant)
+        case .spans: CrossShardWorkload(space, variant: variant)
         case .tokens: TokenWorkload(space, variant: variant)
         case .pipelines: PipelineWorkload(space, variant: variant)
         case .ageing: AgeingWorkload(space, variant: variant)

@@ -120,7 +120,7 @@ final class ShardLife {
             settings: settings, recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo,
             aloneSince: node.lastLifeEndedAt, ledger: self, table: self, snapshots: self,
             procedures: life.host?.procedurePort(settings) ?? self, network: self, timing: self, client: ShardClients.init,
-            elections: life.elections, leases: node.supportedLevel > .first ? life.leases : nil, ordinal: ordinal)
+            elections: life.elections, leases: node.supportedLevel > .v1 ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice { simulation.leads(ballot, knowing: self.server.report.chosenUpTo, shard: ordinal) }
             simulation.note("\(label) \(notice)")

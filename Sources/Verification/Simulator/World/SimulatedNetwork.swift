@@ -188,7 +188,7 @@ final class SimulatedNetwork {
     func send(_ message: Broadcast, from sender: SimulatedNode) {
         for receiver in simulation.nodes where receiver !== sender && receiver.life != nil {
             sayHello(sender, receiver, perMille: 1000)
-            guard sender.codec.supportedLevel(of: receiver.id) >= .replicatedSettings else { continue }
+            guard sender.codec.supportedLevel(of: receiver.id) >= .v2 else { continue }
             let bytes = frame(.broadcast(message), from: sender, to: receiver.id)
             stream(bytes, .broadcast(message), Link(from: sender.id, to: receiver.id))
         }
@@ -230,7 +230,7 @@ final class SimulatedNetwork {
 
     /// Exchanges hello messages at random moments, as probes do, in both directions.
     func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int = 100) {
-        guard one.codec.version(for: other.id) == WireVersion.first, min(one.supportedLevel, other.supportedLevel) > .first,
+        guard one.codec.version(for: other.id) == WireVersion.first, min(one.supportedLevel, other.supportedLevel) > .v1,
             simulation.releaseRandom.isTrue(perMille: perMille), let life = one.life, let otherLife = other.life
         else { return }
         one.codec.clusterIdentity = life.clusterIdentity

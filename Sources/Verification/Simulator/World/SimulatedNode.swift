@@ -132,7 +132,7 @@ final class SimulatedNode {
             isUpgraded = true
             simulation.count("node upgraded")
         }
-        let version = isUpgraded ? WireVersion.newest : supportedLevel == .first ? WireVersion.first : Self.secondWireVersion
+        let version = isUpgraded ? WireVersion.newest : supportedLevel == .v1 ? WireVersion.first : Self.secondWireVersion
         codec = FrameCodec(cluster: simulation.cluster, node: id, newestVersion: version, supportedLevel: supportedLevel)
     }
 

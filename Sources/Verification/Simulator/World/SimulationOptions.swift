@@ -76,8 +76,8 @@ package struct SimulationOptions: Hashable, Sendable {
         else { return nil }
         let isSecond = draws(.formerRelease, perMille: 500)
         // The first release has few of the commands that clients of whole nodes send.
-        if isWholeNode { return isSecond ? .replicatedSettings : seed >= 70_000 ? .third : nil }
-        return isSecond && seed >= 10_000 ? .replicatedSettings : .first
+        if isWholeNode { return isSecond ? .v2 : seed >= 70_000 ? .v3 : nil }
+        return isSecond && seed >= 10_000 ? .v2 : .v1
     }
 
     /// The command that repeats this run.

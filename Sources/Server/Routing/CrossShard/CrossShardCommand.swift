@@ -6,7 +6,7 @@ import ShardState
 
 /// Carries out one command across shards, in as many attempts as it takes. It hopes that no other command is in its way, and after a conflict
 /// it locks first.
-final class SpanningCommand {
+final class CrossShardCommand {
     /// A command gets this many, however long they take.
     private static let attemptsMin: Int = 4
     /// A script that meets other keys each time gets whole shards after this many conflicts.
@@ -114,7 +114,7 @@ final class SpanningCommand {
 
     private func run(_ attempt: Attempt) {
         let named: [Key] = command.usedKeys
-        let view: SpanningView = SpanningView(attempt, coordinator.links, firstKey: named.first)
+        let view: CrossShardView = CrossShardView(attempt, coordinator.links, firstKey: named.first)
         // No thread waits for the keys that the command names.
         view.find(named) { [self] rows in
             guard rows != nil else { return ran(nil, view, attempt) }
@@ -126,7 +126,7 @@ final class SpanningCommand {
         }
     }
 
-    private func ran(_ result: SpanningResult?, _ view: SpanningView, _ attempt: Attempt) {
+    private func ran(_ result: CrossShardResult?, _ view: CrossShardView, _ attempt: Attempt) {
         keys.formUnion(view.wantedKeys)
         concernsAllKeys = concernsAllKeys || view.listsKeys || result?.writes.contains(where: \.isFlush) == true
         guard let result, view.failure == nil else {

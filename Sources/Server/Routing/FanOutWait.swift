@@ -5,7 +5,7 @@ import Rows
 import ShardState
 
 /// A blocked client's wait for keys of several shards. It waits in the queue of each shard's leader, until one of them answers.
-struct SplitWait {
+struct FanOutWait {
     /// How long a new client waits for the other leaders' answers. It is in no queue meanwhile.
     private static let answerTimeMax: TimeSpan = .milliseconds(500)
 

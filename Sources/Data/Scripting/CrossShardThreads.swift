@@ -4,7 +4,7 @@ import Replica
 import ShardState
 
 /// The threads on which one event loop's commands across shards run. Each waits for other nodes most of the time.
-final class SpanningThreads: SpanningPort {
+final class CrossShardThreads: CrossShardPort {
     private static let countMax: Int = 32
 
     private let engine: ScriptEngine
@@ -15,7 +15,7 @@ final class SpanningThreads: SpanningPort {
 
     init(_ engine: ScriptEngine, on eventLoop: any EventLoop) { (self.engine, self.eventLoop) = (engine, eventLoop) }
 
-    func run(_ command: Command, rows: any SpanningRows, completion: @escaping (SpanningResult?) -> Void) {
+    func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void) {
         waiting.append { [self] thread in
             engine.run(command, NIOLoopBound(rows, eventLoop: eventLoop), on: eventLoop, thread).assumeIsolated().whenSuccess {
                 [self] result in

@@ -6,7 +6,7 @@ import ShardState
 import Sharding
 import Testing
 
-@Suite struct SplitWaitTests {
+@Suite struct FanOutWaitTests {
     /// Plays the leaders of both shards.
     private final class Shards: CommandExecutor, NodeDescriber {
         let featureLevel = FeatureLevel.newest.rawValue

@@ -4,8 +4,8 @@ import Rows
 import ShardState
 
 /// Carries out a command, or a transaction without scripts, on the rows of several shards.
-struct SpanningRun {
-    private let source: SpannedRows
+struct CrossShardRun {
+    private let source: FetchedRows
     private let machine: StateMachine
     private let found: FoundRows
     private var rows: StagedRows
@@ -13,23 +13,23 @@ struct SpanningRun {
     /// For each key, the events of the pops since another write has used it. They may be those of several clients (`KeyLines`).
     private var popEvents: [Key: [KeyEvent]] = [:]
 
-    init(_ source: SpannedRows, valueBytesMax: Int) {
+    init(_ source: FetchedRows, valueBytesMax: Int) {
         (self.source, machine, found) = (source, StateMachine(valueBytesMax: valueBytesMax), FoundRows(at: 0, source: source))
         rows = StagedRows(over: found)
     }
 
-    mutating func result(of command: Command) throws -> SpanningResult {
+    mutating func result(of command: Command) throws -> CrossShardResult {
         guard let whole = command.asTransaction, try source.areUnchanged(whole.conditions) else {
-            return SpanningResult(outcome: .transaction(nil), writes: [])
+            return CrossShardResult(outcome: .transaction(nil), writes: [])
         }
         var (outcomes, byteCount): ([Outcome], Int) = ([], 0)
         for part in whole.commands {
             outcomes.append(try outcome(of: part))
             byteCount += outcomes[outcomes.count - 1].byteCount
-            guard byteCount <= Transaction.readBytesMax else { return SpanningResult(outcome: .failed(.answersTooLarge), writes: []) }
+            guard byteCount <= Transaction.readBytesMax else { return CrossShardResult(outcome: .failed(.answersTooLarge), writes: []) }
         }
         let effects: [AnyWrite] = try rows.effects(of: writes, over: found, knownEvents: popEvents)
-        return SpanningResult(outcome: command.outcome(ofParts: outcomes), writes: effects)
+        return CrossShardResult(outcome: command.outcome(ofParts: outcomes), writes: effects)
     }
 
     private mutating func outcome(of command: Command) throws -> Outcome {

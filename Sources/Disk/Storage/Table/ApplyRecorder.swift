@@ -5,7 +5,7 @@ import Rows
 import ShardState
 
 /// Turns what happens to deferred commands within an entry into `AppliedCommand`s. Confined to the table's thread.
-final class TurnRecorder {
+final class ApplyRecorder {
     private let node: NodeID
     let longReads: LongReads = LongReads()
     /// False while the log is replayed: those commands have no clients.
@@ -21,8 +21,8 @@ final class TurnRecorder {
 
     init(node: NodeID) { self.node = node }
 
-    func record(_ turn: Turn, _ rows: inout OverlaidRows) throws {
-        switch turn {
+    func record(_ event: ApplyEvent, _ rows: inout OverlaidRows) throws {
+        switch event {
         case .wrote(let mutation, let slot, let isLast):
             let changes = rows.takeChanges(of: mutation, notified: notified[slot])
             notified[slot] = isLast ? nil : changes?.changes.last?.key ?? notified[slot]

@@ -29,7 +29,7 @@ package struct TransactionCounts: Hashable, Sendable {
 final class Coordinator {
     typealias Completion = (ServiceReply) -> Void
 
-    let port: any SpanningPort
+    let port: any CrossShardPort
     let clock: RouterClock
     let links: ShardLinks
     let decisions: Decisions
@@ -39,7 +39,7 @@ final class Coordinator {
     private var lastNumber: UInt64 = 0
     private let lines: KeyLines = KeyLines()
 
-    init(_ router: Router, port: any SpanningPort, clock: RouterClock, identity: UInt64) {
+    init(_ router: Router, port: any CrossShardPort, clock: RouterClock, identity: UInt64) {
         (self.router, self.port, self.clock, self.identity) = (router, port, clock, identity)
         links = ShardLinks(clock: clock) { [weak router] in router?.plainShard(ShardID(name: $0)) }
         decisions = Decisions(links, clock: clock)
@@ -61,12 +61,12 @@ final class Coordinator {
 
     /// The reply is `ServiceReply.belowLevel` if a shard takes no part in transactions yet. Nothing has happened then.
     func execute(_ command: Command, completion: @escaping Completion) {
-        guard case .mutation(let mutation) = command else { return SpanningCommand(command, self, completion: completion).begin() }
+        guard case .mutation(let mutation) = command else { return CrossShardCommand(command, self, completion: completion).begin() }
         lines.add(KeyLines.Write(mutation, layout(), arrivedAt: clock.now(), completion: completion))
     }
 
     private func start(_ batch: KeyLines.Batch) {
-        SpanningCommand(batch.commands.batched, self) { [self] reply in
+        CrossShardCommand(batch.commands.batched, self) { [self] reply in
             // Those behind it would each wait for the same shard in turn.
             let isUnreachable: Bool =
                 if case .failed(.unavailable) = reply { true } else if case .failed(.indeterminate) = reply { true } else { false }
@@ -76,7 +76,7 @@ final class Coordinator {
 }
 
 extension ServiceReply {
-    static let belowLevel: ServiceReply = .failed(.below(.third))
+    static let belowLevel: ServiceReply = .failed(.below(.v3))
     static let behindSilentShard: ServiceReply = .failed(.unavailable("a shard of these keys does not answer: nothing happened"))
 
     /// Nothing has happened, and less at once may succeed.

@@ -6,9 +6,9 @@ import ShardState
 import Sharding
 import Testing
 
-@Suite struct SpanningCommandTests {
+@Suite struct CrossShardCommandTests {
     /// Plays both shards. The first prepare is queued for 20 s, and all are refused for a while after that.
-    private final class Shards: CommandExecutor, SpanningPort, NodeDescriber {
+    private final class Shards: CommandExecutor, CrossShardPort, NodeDescriber {
         let featureLevel = FeatureLevel.newest.rawValue
         var now = Instant.zero
         var refusesUntil = Instant.zero
@@ -25,7 +25,7 @@ import Testing
 
         func reportChanges(_ isWanted: Bool) {}
         func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
-        func run(_ command: Command, rows: any SpanningRows, completion: @escaping (SpanningResult?) -> Void) {}
+        func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void) {}
         func statusJSON(completion: @escaping (String) -> Void) {}
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }

@@ -5,7 +5,7 @@ import ShardState
 
 /// A command for keys of several shards, split into one command for each shard. It also merges their outcomes into one. Each part is atomic
 /// within its shard and independent of the others.
-struct SplitCommand {
+struct FanOutCommand {
     struct Part {
         let ordinal: Int
         let command: Command

@@ -2,7 +2,7 @@ package import Commands
 package import Rows
 
 /// What a state machine tells its owner in the middle of an entry, while the rows are as the event has left them.
-package enum Turn {
+package enum ApplyEvent {
     /// A write of the command at `slot` has changed some rows. With `isLast` that write is complete.
     case wrote(Mutation, slot: UInt64, isLast: Bool)
     /// A deferred command has finished.

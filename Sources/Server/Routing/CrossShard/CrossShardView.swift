@@ -6,13 +6,13 @@ import ShardState
 import Sharding
 
 /// The shards as one attempt of a command reads them. It remembers what it has found, so that the prepares or a last read can check it.
-final class SpanningView: SpanningRows {
+final class CrossShardView: CrossShardRows {
     private struct Found {
         let key: Key
         /// As its shard has it.
         let row: FoundRow?
         let stamp: Int64?
-        let shown: SpanningRow
+        let shown: CrossShardRow
     }
 
     private struct Shard {
@@ -20,7 +20,7 @@ final class SpanningView: SpanningRows {
         let moment: PartRead.Moment
         /// From the sending of that read to its answer, by this node's monotonic clock.
         let readDuring: ClosedRange<Instant>
-        var premises: Premises
+        var preconditions: Preconditions
         var found: [Found] = []
     }
 
@@ -49,7 +49,7 @@ final class SpanningView: SpanningRows {
 
     // MARK: Reading
 
-    func find(_ keys: [Key], completion: @escaping ([SpanningRow]?) -> Void) {
+    func find(_ keys: [Key], completion: @escaping ([CrossShardRow]?) -> Void) {
         var seen: Set<Key> = []
         let missing: [Key] = keys.filter { byKey[$0] == nil && seen.insert($0).inserted }
         wantedKeys += missing
@@ -81,7 +81,7 @@ final class SpanningView: SpanningRows {
         let time: UInt64 = (shards[shard]?.moment ?? answer.moment).time
         let found: Found = Found(
             key: key, row: row, stamp: answer.stamps[index],
-            shown: SpanningRow(row: shown, time: time, elements: [Element](answer.rows[index].elements)))
+            shown: CrossShardRow(row: shown, time: time, elements: [Element](answer.rows[index].elements)))
         byKey[key] = found
         shards[shard]?.found.append(found)
     }
@@ -104,7 +104,7 @@ final class SpanningView: SpanningRows {
             let shard: String = librariesKey.flatMap(layout.holder) ?? layout.holder(of: layout.firstKey) ?? ""
             ask([shard: read(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
                 let outcome: Outcome? = answers[shard]?.outcomes.first
-                rest(on: outcome, \.libraries, in: shard) ? completion(outcome) : fail(.conflict) { completion(nil) }
+                recordDigest(of: outcome, \.libraries, in: shard) ? completion(outcome) : fail(.conflict) { completion(nil) }
             }
         case .scan(let cursor, let count, let pattern, let kind, let database):
             scan(
@@ -159,7 +159,7 @@ final class SpanningView: SpanningRows {
             return read
         }
         ask(reads, orElse: { completion(nil) }) { [self] answers in
-            guard answers.allSatisfy({ rest(on: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
+            guard answers.allSatisfy({ recordDigest(of: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
                 return fail(.conflict) { completion(nil) }
             }
             completion(answers.sorted { $0.key < $1.key }.map { $0.value.outcomes[1] })
@@ -173,10 +173,10 @@ final class SpanningView: SpanningRows {
     }
 
     /// Returns false if an earlier read has had another answer.
-    private func rest(on outcome: Outcome?, _ premise: WritableKeyPath<Premises, UInt64?>, in shard: String) -> Bool {
-        let digest: UInt64? = outcome.map(Premises.digest)
-        defer { shards[shard]?.premises[keyPath: premise] = digest }
-        return shards[shard]?.premises[keyPath: premise] ?? digest == digest
+    private func recordDigest(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String) -> Bool {
+        let digest: UInt64? = outcome.map(Preconditions.digest)
+        defer { shards[shard]?.preconditions[keyPath: precondition] = digest }
+        return shards[shard]?.preconditions[keyPath: precondition] ?? digest == digest
     }
 
     private func grouped(_ keys: [Key]) -> [String: [Key]]? {
@@ -203,7 +203,7 @@ final class SpanningView: SpanningRows {
                 if shards[shard] == nil {
                     shards[shard] = Shard(
                         moment: answer.moment, readDuring: askedAt...max(askedAt, links.clock.now()),
-                        premises: Premises(time: answer.moment.time))
+                        preconditions: Preconditions(time: answer.moment.time))
                 }
                 byteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
             }
@@ -227,16 +227,16 @@ final class SpanningView: SpanningRows {
         let ranges: [String: [KeyBounds]] = listsKeys ? layout.ranges : [:]
         var checks: [String: PartRead] = [:]
         for (name, shard) in shards {
-            var check: PartRead = shard.premises.keySet == nil ? read(of: []) : read(of: [], .keySet)
+            var check: PartRead = shard.preconditions.keySet == nil ? read(of: []) : read(of: [], .keySet)
             (check.keys, check.since, check.ranges) = (
-                shard.found.map(\.key), shard.moment, shard.premises.keySet == nil ? [] : ranges[name] ?? []
+                shard.found.map(\.key), shard.moment, shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
             )
             checks[name] = check
         }
         InstantRead(links: links, failed: completion).ask(checks) { [self] answers in
             let isUnchanged: Bool = answers.allSatisfy { name, answer in
                 answer.stamps == shards[name]?.found.map(\.stamp)
-                    && answer.outcomes.first.map(Premises.digest) == shards[name]?.premises.keySet
+                    && answer.outcomes.first.map(Preconditions.digest) == shards[name]?.preconditions.keySet
             }
             completion(isUnchanged ? nil : .conflict)
         }
@@ -274,7 +274,7 @@ final class SpanningView: SpanningRows {
                 shards[name]?.found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } ?? []
             let effects: Transaction = Transaction(
                 conditions: conditions[name] ?? [], expected: expected, commands: commands[name] ?? [], reply: [])
-            parts[name] = (effects.resting(on: shards[name]?.premises ?? Premises(time: 0)), ranges[name] ?? [])
+            parts[name] = (effects.with(preconditions: shards[name]?.preconditions ?? Preconditions(time: 0)), ranges[name] ?? [])
         }
         return parts
     }

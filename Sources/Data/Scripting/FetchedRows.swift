@@ -6,24 +6,24 @@ import Rows
 import ShardState
 
 /// The rows of all shards, for a thread that waits for their coordinator.
-final class SpannedRows: RowSource {
+final class FetchedRows: RowSource {
     private let thread: any ScriptThread
     private let eventLoop: any EventLoop
-    private let rows: NIOLoopBound<any SpanningRows>
-    private var known: [Key: SpanningRow] = [:]
+    private let rows: NIOLoopBound<any CrossShardRows>
+    private var known: [Key: CrossShardRow] = [:]
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
 
-    init(_ rows: NIOLoopBound<any SpanningRows>, on eventLoop: any EventLoop, thread: any ScriptThread) {
+    init(_ rows: NIOLoopBound<any CrossShardRows>, on eventLoop: any EventLoop, thread: any ScriptThread) {
         (self.rows, self.eventLoop, self.thread) = (rows, eventLoop, thread)
     }
 
-    var featureLevel: UInt16 { FeatureLevel.third.rawValue }
+    var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
 
     func find(_ keys: [Key]) throws -> [FoundRow?] {
         let missing: [Key] = keys.filter { known[$0] == nil }
         if !missing.isEmpty {
-            guard let found: [SpanningRow] = thread.wait(on: eventLoop, { [rows] in rows.value.find(missing, completion: $0) }) else {
+            guard let found: [CrossShardRow] = thread.wait(on: eventLoop, { [rows] in rows.value.find(missing, completion: $0) }) else {
                 throw RowsUnavailable()
             }
             for (key, row) in zip(missing, found) {

@@ -1,7 +1,7 @@
 import RESP
 
 /// Transactions and scripts append to lists of several families and read them, beside plain commands. `AppendHistory` judges.
-final class SpanningWorkload: NodeWorkload {
+final class CrossShardWorkload: NodeWorkload {
     private var history: AppendHistory = AppendHistory()
     private var keys: [String] { (0..<space.run.plan.familyCount).map { space.key("log", family: $0) } }
 
@@ -13,9 +13,9 @@ final class SpanningWorkload: NodeWorkload {
             let appended: [String] = Array(chosen.prefix(program.random.pick([0, 0, 1, 1, 2, 2, 3])))
             let read: [String] = Array(chosen.suffix(appended.isEmpty ? program.random.pick([1, 2, 4]) : program.random.pick([0, 0, 1])))
             let commands: [[String]] = read.map { ["LRANGE", $0, "0", "-1"] } + appended.map { ["RPUSH", $0, tag] }
-            let way: Request.Way = commands.count == 1 ? .plain : program.random.pick([.transaction, .transaction, .spanningScript])
+            let way: Request.Way = commands.count == 1 ? .plain : program.random.pick([.transaction, .transaction, .crossShardScript])
             // A script may name any of its keys, or none.
-            let named: [String] = Array((read + appended).prefix(way == .spanningScript ? program.random.below(3) : .max))
+            let named: [String] = Array((read + appended).prefix(way == .crossShardScript ? program.random.below(3) : .max))
             let response: Response = try connection.send(Request(way, keys: named, commands))
             let seen: [String: [String]] = Dictionary(uniqueKeysWithValues: zip(read, response.values.map(\.words)))
             history.add(AppendHistory.Transaction(tag: tag, appended: appended, read: seen, response: response))

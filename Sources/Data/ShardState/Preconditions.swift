@@ -6,7 +6,7 @@ import Rows
 ///
 /// Such a transaction is applied as of the script's time. If a condition fails, its session keeps no outcome, so the commands that were sent
 /// after it fail too, and all are sent again in their order.
-package struct Premises: Hashable, Sendable {
+package struct Preconditions: Hashable, Sendable {
     /// The shard's time when the script began, in milliseconds since 1970.
     package let time: UInt64
     /// The digest of the answer to `Query.keySet`, if the script has listed or counted keys.
@@ -20,7 +20,7 @@ package struct Premises: Hashable, Sendable {
 }
 
 /// The byte form: the time u64; flags u8 (1 with the key set, 2 with the libraries); each of those digests u64.
-extension Premises {
+extension Preconditions {
     static let byteCountMax = 25
 
     func write(to writer: inout ByteWriter) {
@@ -34,7 +34,7 @@ extension Premises {
     init(from reader: inout ByteReader) throws(CodingError) {
         time = try reader.read(UInt64.self)
         let flags = try reader.read(UInt8.self)
-        guard flags <= 3 else { throw .malformed("the flags of a script's premises") }
+        guard flags <= 3 else { throw .malformed("the flags of a script's preconditions") }
         if flags & 1 != 0 { keySet = try reader.read(UInt64.self) }
         if flags & 2 != 0 { libraries = try reader.read(UInt64.self) }
     }

@@ -44,7 +44,7 @@ final class ShardLinks {
     /// Calls `completion` with nil once the shards are known to take part in transactions, and to answer. With `asksAll`, each has to answer now.
     func check(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let doubted: [String] = shards.filter { shard in
-            let takesPart: Bool = links[shard]?.takesPart == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.third.rawValue
+            let takesPart: Bool = links[shard]?.takesPart == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v3.rawValue
             return asksAll || !takesPart || isSilent(shard)
         }
         gather(doubted.count) { index, done in

@@ -8,7 +8,7 @@ struct ShardParts {
     private enum Source {
         /// The outcome of this command of a shard's part.
         case one(shard: String, index: Int)
-        case split(SplitCommand, [(shard: String, index: Int)])
+        case split(FanOutCommand, [(shard: String, index: Int)])
     }
 
     private var conditions: [String: [WatchedKey]] = [:]
@@ -40,7 +40,7 @@ struct ShardParts {
             return names.map { append(.mutation(.write(SetStrings(pairs: pairs[$0] ?? []))), to: $0) }.last.map(Source.one)
         }
         let numbers: [String: Int] = Dictionary(uniqueKeysWithValues: zip(names, names.indices))
-        guard let split = SplitCommand(command, keys: keys, ordinals: holders.compactMap { numbers[$0] }) else { return nil }
+        guard let split = FanOutCommand(command, keys: keys, ordinals: holders.compactMap { numbers[$0] }) else { return nil }
         return .split(split, split.parts.map { append($0.command, to: names[$0.ordinal]) })
     }
 

@@ -3,20 +3,20 @@ package import Rows
 package import ShardState
 
 /// Runs a command, a transaction or a script whose keys lie in several shards, at the client's node.
-package protocol SpanningPort: AnyObject {
+package protocol CrossShardPort: AnyObject {
     /// Calls `completion` once, on the caller's thread. Nil if `rows` has refused a read.
-    func run(_ command: Command, rows: any SpanningRows, completion: @escaping (SpanningResult?) -> Void)
+    func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void)
 }
 
 /// The rows of all shards. They may be of a state that never existed, so no result counts before the coordinator has checked them. To be
 /// called on the coordinator's thread. A completion gets nil if the attempt has failed.
-package protocol SpanningRows: AnyObject {
-    func find(_ keys: [Key], completion: @escaping ([SpanningRow]?) -> Void)
+package protocol CrossShardRows: AnyObject {
+    func find(_ keys: [Key], completion: @escaping ([CrossShardRow]?) -> Void)
     /// As in `ProcedureRows`.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
 }
 
-package struct SpanningRow: Sendable {
+package struct CrossShardRow: Sendable {
     /// Nil if the key does not exist. No two collections of a run have the same number, whichever shards they are from.
     package let row: FoundRow?
     /// That of the key's shard when the run first read there.
@@ -27,7 +27,7 @@ package struct SpanningRow: Sendable {
     package init(row: FoundRow?, time: UInt64, elements: [Element]?) { (self.row, self.time, self.elements) = (row, time, elements) }
 }
 
-package struct SpanningResult: Sendable {
+package struct CrossShardResult: Sendable {
     package let outcome: Outcome
     /// Each concerns one key, or is a flush.
     package let writes: [AnyWrite]
