@@ -27,7 +27,7 @@ let asn1 = Target.Dependency.product(name: "SwiftASN1", package: "swift-asn1")
 let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
 
-/// A target has the name of its folder. The folder above is its layer: docs/architecture.md.
+/// A target has the name of its folder. The folder above is its layer: docs/internals/architecture.md.
 func name(of path: String) -> String {
     String(path.drop { $0 != "/" }.dropFirst())
 }

@@ -11,7 +11,7 @@
 #     decree check --config /etc/decree/cluster.yaml --node dc1 --data /var/lib/decree/dc1
 #     systemctl enable --now decree@dc1
 #
-# running.md explains every setting. It is installed with the documentation.
+# docs/configuration.md explains every setting. It is installed with the documentation.
 
 cluster: example
 
