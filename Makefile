@@ -19,7 +19,7 @@ DESTDIR ?=
 SOCKETS = 'TransportTests|SocketsTests|GatewayServerTests|DirectSenderTests|HTTPTests|DecreeTests|LineOutputTests'
 # Thousands of lines follow a failure, and it may name the seed that repeats it. So the failures are printed again at the end.
 FAILURES_LAST = --xunit-output .build/results.xml || { grep -hs -B1 '<failure' .build/results*.xml | cut -c1-800; exit 1; }
-# The commit of the last release: docs/upgrading.md.
+# The commit of the last release: docs/internals/versions.md.
 RELEASED ?= b5edd57
 # For `make second-opinion`, `make test-damage`, `make test-past` and `make soak`. It is fresh, unless DECREE_SEED names one.
 SEED := $(or $(DECREE_SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' '))
@@ -116,9 +116,10 @@ explore: dependencies ## try everything that can happen to small groups, in ever
 mutants: dependencies ## plant known bugs in a copy, and see that each is found (options: ONLY=name)
 	scripts/mutants $(ONLY)
 
-verify: dependencies ## check formatting, layers, the tree, Python and the planted bugs; warnings are errors
+verify: dependencies ## check formatting, layers, the tree, the docs' links, Python and the planted bugs; warnings are errors
 	$(SWIFT) format lint --strict --parallel --recursive $(FORMATTED)
 	scripts/check-tree
+	scripts/check-docs
 	scripts/check-python
 	scripts/mutants --check
 	WARNINGS_AS_ERRORS=1 $(SWIFT) build --build-tests $(LAYERS)
