@@ -1,0 +1,74 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+
+/// Carries out a command, or a transaction without scripts, on the rows of several shards.
+struct CrossShardRun {
+    private let source: FetchedRows
+    private let machine: StateMachine
+    private let found: FoundRows
+    private var rows: StagedRows
+    private var writes: [any WriteOperation] = []
+    /// For each key, the events of the pops since another write has used it. They may be those of several clients (`KeyLines`).
+    private var popEvents: [Key: [KeyEvent]] = [:]
+
+    init(_ source: FetchedRows, valueBytesMax: Int) {
+        (self.source, machine, found) = (source, StateMachine(valueBytesMax: valueBytesMax), FoundRows(at: 0, source: source))
+        rows = StagedRows(over: found)
+    }
+
+    mutating func result(of command: Command) throws -> CrossShardResult {
+        guard let whole = command.asTransaction, try source.areUnchanged(whole.conditions) else {
+            return CrossShardResult(outcome: .transaction(nil), writes: [])
+        }
+        var (outcomes, byteCount): ([Outcome], Int) = ([], 0)
+        for part in whole.commands {
+            outcomes.append(try outcome(of: part))
+            byteCount += outcomes[outcomes.count - 1].byteCount
+            guard byteCount <= Transaction.readBytesMax else { return CrossShardResult(outcome: .failed(.answersTooLarge), writes: []) }
+        }
+        let effects: [AnyWrite] = try rows.effects(of: writes, over: found, knownEvents: popEvents)
+        return CrossShardResult(outcome: command.outcome(ofParts: outcomes), writes: effects)
+    }
+
+    private mutating func outcome(of command: Command) throws -> Outcome {
+        rows.time = try source.time(for: command) ?? rows.time
+        try found.findPatternKeys(of: command, on: rows, machine)
+        guard let write = command.write else {
+            guard case .query(let query) = command else { return .done }
+            return try machine.answer(query, from: rows, at: rows.time)
+        }
+        writes.append(write.operation)
+        if let flush = write.operation as? Flush {
+            try found.flush(flush.database, on: &rows)
+            popEvents = [:]
+            return .done
+        }
+        let outcome: Outcome = try machine.perform(write, slot: 0, on: &rows)
+        if let pop = write.operation as? any PopOperation {
+            guard let key = pop.source(of: outcome) else { return outcome }
+            popEvents[key, default: []] += try rows.state(of: key) == nil ? pop.events(forRemoved: key) : pop.events(for: key)
+        } else {
+            for use in write.operation.keyUses where use.access.contains(.write) { popEvents[use.key] = nil }
+        }
+        return outcome
+    }
+}
+
+extension StagedRows {
+    /// What the shards have to write, so that they have these rows. `writes` have made them.
+    func effects(of writes: [any WriteOperation], over found: FoundRows, knownEvents: [Key: [KeyEvent]] = [:]) throws -> [AnyWrite] {
+        var lastWrites: [Key: any WriteOperation] = [:]
+        for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
+        var effects: [AnyWrite] = writes.filter(\.isFlush).map(\.erased)
+        let flushed: Set<Database?> = Set(writes.compactMap { $0 as? Flush }.map(\.database))
+        for (key, row) in changedRows {
+            let events: [KeyEvent] = lastWrites[key].map { row == nil ? $0.events(forRemoved: key) : $0.events(for: key) } ?? []
+            let isFlushed: Bool = flushed.contains(nil) || flushed.contains(Database(of: key))
+            let formerID: UInt64? = try !isFlushed && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
+            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: knownEvents[key] ?? events).map(\.erased)
+        }
+        return effects
+    }
+}

@@ -1,0 +1,281 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Sharding
+
+/// The shards as one attempt of a command reads them. It remembers what it has found, so that the prepares or a last read can check it.
+final class CrossShardView: CrossShardRows {
+    private struct Found {
+        let key: Key
+        /// As its shard has it.
+        let row: FoundRow?
+        let stamp: Int64?
+        let shown: CrossShardRow
+    }
+
+    private struct Shard {
+        /// That of its first read.
+        let moment: PartRead.Moment
+        /// From the sending of that read to its answer, by this node's monotonic clock.
+        let readDuring: ClosedRange<Instant>
+        var preconditions: Preconditions
+        var found: [Found] = []
+    }
+
+    /// What one command may read of all shards together.
+    private static let bytesMax: Int = 128 << 20
+
+    private(set) var failure: Setback?
+    /// The keys that the command has asked for, also in vain.
+    private(set) var wantedKeys: [Key] = []
+    private(set) var listsKeys: Bool = false
+    private let attempt: Attempt
+    private let links: ShardLinks
+    /// The shard whose function libraries count.
+    private let librariesKey: Key?
+    private var shards: [String: Shard] = [:]
+    private var byKey: [Key: Found] = [:]
+    /// A run knows a collection by its index here, from 1.
+    private var collections: [(shard: String, id: UInt64, key: Key)] = []
+    private var readAhead: ReadAhead = ReadAhead()
+    private var readCount: Int = 0
+    private var byteCount: Int = 0
+
+    init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?) { (self.attempt, self.links, librariesKey) = (attempt, links, firstKey) }
+
+    private var layout: ShardLayout { attempt.layout }
+
+    // MARK: Reading
+
+    func find(_ keys: [Key], completion: @escaping ([CrossShardRow]?) -> Void) {
+        var seen: Set<Key> = []
+        let missing: [Key] = keys.filter { byKey[$0] == nil && seen.insert($0).inserted }
+        wantedKeys += missing
+        guard let grouped = grouped(missing) else { return completion(nil) }
+        guard failure == nil else { return completion(nil) }
+        let inHalves: () -> Void = { [self] in
+            guard case .final(let reply)? = failure, reply.isTooLarge, missing.count > 1, byteCount <= Self.bytesMax else {
+                return completion(nil)
+            }
+            failure = nil
+            find(Array(missing.prefix(missing.count / 2))) { [self] _ in find(keys, completion: completion) }
+        }
+        ask(grouped.mapValues { read(of: $0, wantsRows: true) }, orElse: inHalves) { [self] answers in
+            for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
+                for (index, key) in (grouped[shard] ?? []).enumerated() { remember(key, at: index, of: answer, shard) }
+            }
+            completion(keys.compactMap { byKey[$0]?.shown })
+        }
+    }
+
+    private func remember(_ key: Key, at index: Int, of answer: PartAnswer, _ shard: String) {
+        let row: FoundRow? = FoundRow(answer.rows[index].row)
+        var shown: FoundRow? = row
+        if case .collection(var collection)? = row?.content {
+            collections.append((shard, collection.id, key))
+            collection.id = UInt64(collections.count)
+            shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
+        }
+        let time: UInt64 = (shards[shard]?.moment ?? answer.moment).time
+        let found: Found = Found(
+            key: key, row: row, stamp: answer.stamps[index],
+            shown: CrossShardRow(row: shown, time: time, elements: [Element](answer.rows[index].elements)))
+        byKey[key] = found
+        shards[shard]?.found.append(found)
+    }
+
+    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+        switch query {
+        case .elements(let number, let range, let limit):
+            guard collections.indices.contains(Int(clamping: number) - 1) else { return completion(.values([])) }
+            if let known = readAhead.answer(in: range, of: number, limit: limit) { return completion(known) }
+            let (shard, id, key) = collections[Int(number) - 1]
+            var read: PartRead = read(of: [key], .elements(of: id, range, limit: limit))
+            read.pages = readAhead.pages(beside: range, of: number, id: id, limit: limit)
+            ask([shard: read], orElse: { completion(nil) }) { [self, read] answers in
+                guard answers[shard]?.stamps == [byKey[key]?.stamp] else { return fail(.conflict) { completion(nil) } }
+                readAhead.add(answers[shard]?.pages ?? [], to: read.pages, of: number)
+                completion(answers[shard]?.outcomes.first)
+            }
+        case .modifiedSlots(let keys): versions(of: keys, completion)
+        case .libraries:
+            let shard: String = librariesKey.flatMap(layout.holder) ?? layout.holder(of: layout.firstKey) ?? ""
+            ask([shard: read(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
+                let outcome: Outcome? = answers[shard]?.outcomes.first
+                recordDigest(of: outcome, \.libraries, in: shard) ? completion(outcome) : fail(.conflict) { completion(nil) }
+            }
+        case .scan(let cursor, let count, let pattern, let kind, let database):
+            scan(
+                from: ScanCursor(rawValue: cursor), count: count,
+                { .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database) },
+                completion)
+        case .randomKey(let seed, _):
+            list(query, in: layout.ranges) { outcomes in
+                let found: [Outcome]? = outcomes?.filter { $0 != .value(nil) }
+                completion(found.map { $0.isEmpty ? .value(nil) : $0[Int(seed % UInt64($0.count))] })
+            }
+        default: list(.databaseSizes, in: layout.ranges) { completion($0.map(Self.sum)) }
+        }
+    }
+
+    private func versions(of keys: [Key], _ completion: @escaping (Outcome?) -> Void) {
+        wantedKeys += keys
+        guard let grouped = grouped(keys) else { return completion(nil) }
+        ask(grouped.mapValues { read(of: [], .modifiedSlots(keys: $0)) }, orElse: { completion(nil) }) { answers in
+            var versions: [Key: Int64?] = [:]
+            for (shard, answer) in answers {
+                if case .integers(let own)? = answer.outcomes.first { versions.merge(zip(grouped[shard] ?? [], own)) { $1 } }
+            }
+            completion(.integers(keys.map { versions[$0] ?? nil }))
+        }
+    }
+
+    /// A page goes on into the next shard, as it would if there were only one. The keys of a shard that has not got them yet come with those of
+    /// its source.
+    private func scan(
+        from start: ScanCursor, count: Int, found: [Key] = [], _ page: @escaping (UInt64) -> Query,
+        _ completion: @escaping (Outcome?) -> Void
+    ) {
+        guard let step = ScanStep(at: start, in: layout.cluster) else { return completion(.page(next: 0, keys: found)) }
+        let name: String = layout.cluster.shards[step.ordinal].name
+        list(page(step.after), in: layout.ranges.filter { $0.key == name }) { [self] outcomes in
+            guard let outcomes else { return completion(nil) }
+            var (next, keys): (UInt64, [Key]) = (0, found)
+            if case .page(let own, let more)? = outcomes.first { (next, keys) = (own, found + more) }
+            let cursor: UInt64 = step.cursor(next: next) ?? 0
+            guard next == 0, cursor != 0, keys.count < count else { return completion(.page(next: cursor, keys: keys)) }
+            scan(from: ScanCursor(rawValue: cursor), count: count, found: keys, page, completion)
+        }
+    }
+
+    /// The outcomes come in the order of the shards' names.
+    private func list(_ query: Query, in ranges: [String: [KeyBounds]], _ completion: @escaping ([Outcome]?) -> Void) {
+        listsKeys = true
+        let reads: [String: PartRead] = ranges.mapValues { own in
+            var read: PartRead = read(of: [], .keySet, query)
+            read.ranges = own
+            return read
+        }
+        ask(reads, orElse: { completion(nil) }) { [self] answers in
+            guard answers.allSatisfy({ recordDigest(of: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
+                return fail(.conflict) { completion(nil) }
+            }
+            completion(answers.sorted { $0.key < $1.key }.map { $0.value.outcomes[1] })
+        }
+    }
+
+    private static func sum(_ sizes: [Outcome]) -> Outcome {
+        var sums: [Int64] = Array(repeating: 0, count: Database.count)
+        for case .integers(let own) in sizes { for (index, size) in zip(sums.indices, own) { sums[index] &+= size ?? 0 } }
+        return .integers(sums)
+    }
+
+    /// Returns false if an earlier read has had another answer.
+    private func recordDigest(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String) -> Bool {
+        let digest: UInt64? = outcome.map(Preconditions.digest)
+        defer { shards[shard]?.preconditions[keyPath: precondition] = digest }
+        return shards[shard]?.preconditions[keyPath: precondition] ?? digest == digest
+    }
+
+    private func grouped(_ keys: [Key]) -> [String: [Key]]? {
+        guard let unowned = keys.first(where: { layout.holder(of: $0) == nil }) else {
+            return Dictionary(grouping: keys) { layout.holder(of: $0) ?? "" }
+        }
+        failure = .final(.failed(.noShard(unowned, in: layout.cluster)))
+        return nil
+    }
+
+    private func read(of keys: [Key], wantsRows: Bool = false, _ queries: Query...) -> PartRead {
+        var read: PartRead = PartRead()
+        (read.holder, read.keys, read.wantsRows) = (attempt.hasLocks ? attempt.id : nil, keys, wantsRows)
+        read.transaction = Transaction(conditions: [], commands: queries.map(Command.query))
+        return read
+    }
+
+    private func ask(_ reads: [String: PartRead], orElse: @escaping () -> Void, then: @escaping (InstantRead.Answers) -> Void) {
+        guard failure == nil else { return orElse() }
+        readCount += reads.count
+        let askedAt: Instant = links.clock.now()
+        InstantRead(links: links) { [self] in fail($0, orElse) }.ask(reads) { [self] answers in
+            for (shard, answer) in answers {
+                if shards[shard] == nil {
+                    shards[shard] = Shard(
+                        moment: answer.moment, readDuring: askedAt...max(askedAt, links.clock.now()),
+                        preconditions: Preconditions(time: answer.moment.time))
+                }
+                byteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
+            }
+            let text: String = "a command across shards may read \(Self.bytesMax >> 20) MiB, and this one needs more: nothing happened"
+            byteCount <= Self.bytesMax ? then(answers) : fail(.final(.failed(.tooLarge(text))), orElse)
+        }
+    }
+
+    private func fail(_ setback: Setback, _ then: () -> Void) {
+        failure = failure ?? setback
+        then()
+    }
+
+    // MARK: Checking
+
+    var needsCheck: Bool { readCount > 1 }
+
+    /// For a run that has written nothing. `completion` gets nil if all that it has found was there at one instant.
+    func check(completion: @escaping (Setback?) -> Void) {
+        guard needsCheck else { return completion(nil) }
+        let ranges: [String: [KeyBounds]] = listsKeys ? layout.ranges : [:]
+        var checks: [String: PartRead] = [:]
+        for (name, shard) in shards {
+            var check: PartRead = shard.preconditions.keySet == nil ? read(of: []) : read(of: [], .keySet)
+            (check.keys, check.since, check.ranges) = (
+                shard.found.map(\.key), shard.moment, shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
+            )
+            checks[name] = check
+        }
+        InstantRead(links: links, failed: completion).ask(checks) { [self] answers in
+            let isUnchanged: Bool = answers.allSatisfy { name, answer in
+                answer.stamps == shards[name]?.found.map(\.stamp)
+                    && answer.outcomes.first.map(Preconditions.digest) == shards[name]?.preconditions.keySet
+            }
+            completion(isUnchanged ? nil : .conflict)
+        }
+    }
+
+    /// A run takes expiry times from one shard to another. A shard whose time is ahead would drop such a key at once. A time that is
+    /// behind the wall clock does not count, since no reset cures it.
+    func clockObstacle(toWriting writes: [AnyWrite]) -> String? {
+        guard shards.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
+        func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
+        let all: [(name: String, least: Double, most: Double)] = shards.sorted { $0.key < $1.key }.map {
+            ($0, lead(of: $1.moment.time, over: $1.readDuring.upperBound), lead(of: $1.moment.time, over: $1.readDuring.lowerBound))
+        }
+        let wall: Double = lead(of: links.clock.wallMilliseconds(), over: links.clock.now())
+        guard let ahead = all.max(by: { $0.least < $1.least }), let behind = all.min(by: { $0.most < $1.most }),
+            ahead.least - max(behind.most, wall) > Double(ClockReset.toleratedMilliseconds)
+        else { return nil }
+        return
+            "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"
+    }
+
+    /// What each shard has to prepare. Every key that is written has been read.
+    func parts(writing writes: [AnyWrite], watched: [WatchedKey]) -> [String: Attempt.Part] {
+        let ranges: [String: [KeyBounds]] = listsKeys || writes.contains(where: \.isFlush) ? layout.ranges : [:]
+        var commands: [String: [Command]] = [:]
+        for write in writes {
+            for name in write.isFlush ? Array(ranges.keys) : [layout.holder(of: write.firstKey) ?? ""] {
+                commands[name, default: []].append(.mutation(.write(write)))
+            }
+        }
+        let conditions: [String: [WatchedKey]] = Dictionary(grouping: watched) { layout.holder(of: $0.key) ?? "" }
+        var parts: [String: Attempt.Part] = [:]
+        for name in Set(shards.keys).union(commands.keys) {
+            let expected: [ExpectedRow] =
+                shards[name]?.found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } ?? []
+            let effects: Transaction = Transaction(
+                conditions: conditions[name] ?? [], expected: expected, commands: commands[name] ?? [], reply: [])
+            parts[name] = (effects.with(preconditions: shards[name]?.preconditions ?? Preconditions(time: 0)), ranges[name] ?? [])
+        }
+        return parts
+    }
+}

@@ -1,0 +1,100 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+
+/// A command for keys of several shards, split into one command for each shard. It also merges their outcomes into one. Each part is atomic
+/// within its shard and independent of the others.
+struct FanOutCommand {
+    struct Part {
+        let ordinal: Int
+        let command: Command
+        /// The positions of this part's keys in the whole command.
+        let positions: [Int]
+    }
+
+    private enum Form { case values, versions, sum }
+
+    let parts: [Part]
+    private let form: Form
+    let isMutation: Bool
+    private let keyCount: Int
+
+    /// Nil if the whole command has to be atomic. `ordinals` names the owning shard of each key.
+    init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
+        let operation: (any SplitsByShard)? = command.operation as? any SplitsByShard
+        guard operation != nil || command == .query(.modifiedSlots(keys: keys)) else { return nil }
+        func make(_ keys: [Key]) -> Command {
+            guard let part = operation.map({ type(of: $0).init(keys: keys) }) else { return .query(.modifiedSlots(keys: keys)) }
+            return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
+                ?? command
+        }
+        form = operation.map { type(of: $0).answersEachKey ? .values : .sum } ?? .versions
+        isMutation = operation is any WriteOperation
+        keyCount = keys.count
+        let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
+        parts = positionsByOrdinal.sorted { $0.key < $1.key }.map { ordinal, positions in
+            Part(ordinal: ordinal, command: make(positions.map { keys[$0] }), positions: positions)
+        }
+    }
+
+    /// `shards` are by ordinal.
+    func execute(at shards: [any CommandExecutor], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        gather(parts.count) { index, done in
+            shards[parts[index].ordinal].execute(parts[index].command, isLocal: isLocal, completion: done)
+        } then: {
+            completion(merged($0))
+        }
+    }
+
+    /// Merges the answers of all parts, which come in the order of `parts`.
+    func merged(_ replies: [ServiceReply]) -> ServiceReply {
+        switch form {
+        case .values: mergedItems(replies, as: Outcome.values) { if case .values(let values) = $0 { values } else { nil } }
+        case .versions: mergedItems(replies, as: Outcome.integers) { if case .integers(let versions) = $0 { versions } else { nil } }
+        case .sum: mergedSum(replies)
+        }
+    }
+
+    private func mergedItems<Item>(_ replies: [ServiceReply], as outcome: ([Item?]) -> Outcome, _ items: (Outcome) -> [Item?]?)
+        -> ServiceReply
+    {
+        var whole = [Item?](repeating: nil, count: keyCount)
+        for (part, reply) in zip(parts, replies) {
+            guard case .outcome(let own) = reply, let values = items(own), values.count == part.positions.count else {
+                return failure(reply, among: replies)
+            }
+            for (position, value) in zip(part.positions, values) { whole[position] = value }
+        }
+        return .outcome(outcome(whole))
+    }
+
+    private func mergedSum(_ replies: [ServiceReply]) -> ServiceReply {
+        var sum: Int64 = 0
+        for reply in replies {
+            guard case .outcome(.integer(let number)) = reply else { return failure(reply, among: replies) }
+            sum &+= number
+        }
+        return .outcome(.integer(sum))
+    }
+
+    /// If a part of a mutation may have been applied, the failure of the whole is never definite.
+    private func failure(_ reply: ServiceReply, among replies: [ServiceReply]) -> ServiceReply {
+        if isMutation, replies.contains(where: { !$0.isDefiniteFailure }) { return .failed(.partlyApplied) }
+        return reply.isDefiniteFailure ? reply : .failed(.unavailable("a shard's answer does not fit the command"))
+    }
+}
+
+extension ServiceFailure {
+    static let partlyApplied: ServiceFailure = .indeterminate("one shard's part of the command failed, another's may have been applied")
+}
+
+extension ServiceReply {
+    var isDefiniteFailure: Bool {
+        switch self {
+        case .failed(let failure): failure.isDefinite
+        case .outcome(.failed): true
+        case .outcome: false
+        }
+    }
+}
