@@ -2,7 +2,7 @@ import Fuzzing
 import Randomness
 import Testing
 
-/// Clusters with a past (docs/testing.md).
+/// Clusters with a past (docs/internals/cluster-tests.md).
 extension ClusterTests {
     @Test(.tags(.long), .timeLimit(.minutes(20)), arguments: TestSeeds.some(UInt64(Rescue.Way.allCases.count)))
     func aRescueAfterAnyHistoryHasWhatWasAcknowledged(seed: UInt64) async throws {

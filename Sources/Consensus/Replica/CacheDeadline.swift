@@ -1,6 +1,6 @@
 package import Paxos
 
-/// When clients have to empty their caches, because this node may have missed changes of a shard for too long (docs/protocol.md, "Staleness").
+/// When clients have to empty their caches, because this node may have missed changes of a shard for too long (docs/internals/reads.md, "Staleness").
 ///
 /// The deadline recurs while that lasts: the leader may still answer reads, which fill the caches again.
 package struct CacheDeadline {

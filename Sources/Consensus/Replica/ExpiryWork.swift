@@ -1,6 +1,6 @@
 package import Rows
 
-/// Measures the removal of expired keys and fields. The unit is one short key (docs/protocol.md, "Expiry").
+/// Measures the removal of expired keys and fields. The unit is one short key (docs/internals/expiry.md).
 ///
 /// While expired keys wait, each write of a TTL causes a debt. The leader pays it with removals, which enter the log ahead of later writes.
 /// So no load makes keys faster than they are removed, whatever the distance.

@@ -1,7 +1,7 @@
 package import Paxos
 import ShardState
 
-/// The time by which a group's keys expire, as one replica knows it (docs/protocol.md, "Expiry").
+/// The time by which a group's keys expire, as one replica knows it (docs/internals/expiry.md).
 ///
 /// The leader decides on it, and its heartbeats tell the others. The time advances with the leader's monotonic clock, and is corrected slowly
 /// towards a time that the wall clocks of a quorum have reached. So no single wall clock that is wrong, or is set, lets a key expire early.

@@ -4,7 +4,7 @@ import Paxos
 import Rows
 import ShardState
 
-/// Keeps the group's time, and expires keys while this replica leads (docs/protocol.md, "Expiry").
+/// Keeps the group's time, and expires keys while this replica leads (docs/internals/expiry.md).
 ///
 /// Each entry of the log deletes a bounded number of expired keys. An entry also logs the time before any write or read that may depend on a
 /// key which has just expired.

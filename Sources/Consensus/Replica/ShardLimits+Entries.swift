@@ -3,7 +3,7 @@ internal import Paxos
 import Rows
 import ShardState
 
-/// The sizes of what enters a log (docs/protocol.md, "Sizes").
+/// The sizes of what enters a log (docs/internals/sizes.md).
 extension ShardLimits {
     /// Writes the limits of its answer and its work into the command. A node with a table gets the answer from there, so no message has to carry it.
     func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?) {

@@ -1,6 +1,6 @@
 package import Paxos
 
-/// The splits (`from:`) and merges (`into:`) that have made a cluster's shards (docs/protocol.md, "Moving keys").
+/// The splits (`from:`) and merges (`into:`) that have made a cluster's shards (docs/internals/moving-keys.md).
 ///
 /// Keys only move to shards that come later in one order. So no key comes back to a shard, and a scan in that order misses none.
 package struct ShardHistory: Hashable, Sendable {

@@ -1,6 +1,6 @@
 package import Rows
 
-/// How far clock resets have set a shard's time back, in all (docs/protocol.md, "Clock resets").
+/// How far clock resets have set a shard's time back, in all (docs/internals/expiry.md, "Clock resets").
 ///
 /// Heartbeats and entries carry the group's time, which a reset leaves alone. Keys expire by the shard's time, which is earlier by this offset.
 /// So an entry that was proposed before a reset can't bring the former time back.

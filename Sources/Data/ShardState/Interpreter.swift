@@ -11,7 +11,7 @@ struct Interpreter: Hashable, Sendable {
     /// Every replica of a shard must have the same.
     private let valueBytesMax: Int
     // Replicas of release 0.2.0 must get the same result from an entry that they can read. So the entry itself says which rules hold
-    // (docs/protocol.md, "Sizes"). These two change only while an entry is applied.
+    // (docs/internals/sizes.md). These two change only while an entry is applied.
     private var isSecondLevel: Bool = false
     private var answerBytesMax: Int = .max
 
@@ -106,7 +106,7 @@ struct Interpreter: Hashable, Sendable {
         return (try body(&staged), staged.changes)
     }
 
-    /// A key may have been written again since the leader found it (docs/protocol.md, "Expiry").
+    /// A key may have been written again since the leader found it (docs/internals/expiry.md).
     private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, limit: WorkLimit?) throws -> Int64 {
         var (count, progress) = (Int64(0), WriteProgress(room: limit?.room ?? .max))
         defer { limit?.room = progress.room }

@@ -1,6 +1,6 @@
 import RESP
 
-/// Slows pipelines down before a shard's queues are full (docs/commands.md, "Limits"). It counts the work that the connections of one event loop
+/// Slows pipelines down before a shard's queues are full (docs/limits.md, "Load"). It counts the work that the connections of one event loop
 /// have under way at each shard.
 ///
 /// A connection may always have one command under way. So a connection that has to wait is processed again when one of its own commands

@@ -10,7 +10,7 @@ import Scripting
 import ShardState
 import Synchronization
 
-/// Keeps the order of one connection's pipeline without waiting between its commands (docs/protocol.md, "Pipelines"). Reads and procedures
+/// Keeps the order of one connection's pipeline without waiting between its commands (docs/internals/pipelines.md). Reads and procedures
 /// that stand among writes travel in the writes' session, whose order the log keeps.
 ///
 /// The way of a command depends on what follows it. So it is held until a write comes, or until the input has no more requests.

@@ -4,7 +4,7 @@ import Replica
 import ShardState
 import Sharding
 
-/// A range of keys that other shards serve until it has moved to its owner (docs/protocol.md, "Moving keys"). This node does not know when that happens.
+/// A range of keys that other shards serve until it has moved to its owner (docs/internals/moving-keys.md). This node does not know when that happens.
 final class ArrivingShard: CommandExecutor {
     private let own: () -> any CommandExecutor
     /// The names of the shard itself, its source, and so on.

@@ -4,7 +4,7 @@ import Paxos
 import Replica
 import ShardState
 
-/// Routes commands for keys that move to a new shard (docs/protocol.md, "Moving keys"). It sends commands only to a shard that has said that it serves the keys.
+/// Routes commands for keys that move to a new shard (docs/internals/moving-keys.md). It sends commands only to a shard that has said that it serves the keys.
 ///
 /// It asks the new shard and all its sources at once, so only the shard that serves the keys has to be available. A shard that has handed the keys
 /// over refuses commands without effect. Refused commands wait for the answers to all commands in flight, and later commands wait behind them.

@@ -23,7 +23,7 @@ package struct LogExploration {
     package let summary: String
     private let search: (_ statesMax: Int) throws -> Result
 
-    /// See docs/protocol.md, "Moving keys".
+    /// See docs/internals/moving-keys.md.
     package static func split(attempts: Int, writes: Int) -> LogExploration {
         LogExploration(
             name: "split", summary: "two keys move to a new shard; \(attempts) attempts overlap, and clients write \(writes) times"
@@ -43,7 +43,7 @@ package struct LogExploration {
         }
     }
 
-    /// See docs/protocol.md, "Transactions across shards".
+    /// See docs/internals/transactions.md, "Transactions across shards".
     package static func commit(recoveries: Int) -> LogExploration {
         LogExploration(name: "commit", summary: "two transactions write a key in each of two shards, beside \(recoveries) recoveries") {
             try search(from: CommitState(recoveries: recoveries), statesMax: $0)

@@ -1,7 +1,7 @@
 import Randomness
 import Synchronization
 
-/// The disk of one machine, in memory. At a loss of power it forgets what was not synced, and it fails when it is told to. docs/testing.md says what
+/// The disk of one machine, in memory. At a loss of power it forgets what was not synced, and it fails when it is told to. docs/internals/simulated-disk.md says what
 /// it models and what it does not. Each random choice comes from the seed or from the caller's generator.
 ///
 /// SQLite reaches it through a `FaultVFS`.

@@ -1,7 +1,7 @@
 import Glibc
 package import Randomness
 
-/// One round of a fuzzer: its random numbers, and the input that it is trying. The seed determines the whole round (docs/testing.md, "Fuzzing").
+/// One round of a fuzzer: its random numbers, and the input that it is trying. The seed determines the whole round (docs/internals/testing.md, "Fuzzing").
 package struct Fuzzer {
     /// Each has a test of the name `fuzz` and its own.
     package enum Target: String, CaseIterable, Sendable {

@@ -76,7 +76,7 @@ extension Group {
     }
 
     /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, so it lacks the
-    /// slots that made the sender a member. It ignores the sender's votes until it has fetched those slots (docs/protocol.md, "Members that
+    /// slots that made the sender a member. It ignores the sender's votes until it has fetched those slots (docs/internals/membership.md, "Members that
     /// were away").
     mutating func receive(fromNewMember envelope: Envelope, _ now: Instant, _ output: inout Output) {
         let sender = envelope.from.node

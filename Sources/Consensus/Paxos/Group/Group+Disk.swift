@@ -1,5 +1,5 @@
 /// Keeps leadership away from slow disks. A leader applies only what its own ledger has synced, so all its clients wait for its disk
-/// (docs/protocol.md, "Slow disks").
+/// (docs/internals/leadership.md, "Slow disks").
 extension Group {
     /// How long this replica's syncs take, if its disk counts as slow.
     package var slowSyncTime: TimeSpan? { disk.slowTime }

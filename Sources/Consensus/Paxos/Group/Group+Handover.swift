@@ -79,7 +79,7 @@ extension Group {
     // MARK: Reach
 
     /// How many voters this replica has streams with in both directions, itself included. 0 before the bootstrap. Forwarded commands and large
-    /// messages need streams, while heartbeats may still pass as datagrams (docs/protocol.md, "Reach").
+    /// messages need streams, while heartbeats may still pass as datagrams (docs/internals/leadership.md, "Reach").
     var reach: Int { chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || streams.contains($0.node)) } ?? 0 }
 
     /// A successor with less reach would hand leadership back.

@@ -7,7 +7,7 @@ struct MemberRequest: Hashable, Sendable {
 }
 
 /// Changes the members and the feature level through the log, one change at a time. A newcomer joins as a learner, and votes once it has
-/// caught up (docs/protocol.md, "Replacing a member" and "Changing members").
+/// caught up (docs/internals/membership.md, "Replacing a member" and "Changing members").
 extension Group {
     /// Whether a configuration or settings entry is not chosen yet, or a configuration does not govern all open slots yet. The two kinds
     /// exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.

@@ -4,7 +4,7 @@ enum Quiescence: Hashable, Sendable {
     case follows(NodeID, GroupTicket)
 }
 
-/// A group without traffic stops its heartbeats, and `NodeLeases` renews its lease (docs/protocol.md, "Quiescent groups").
+/// A group without traffic stops its heartbeats, and `NodeLeases` renews its lease (docs/internals/quiescence.md).
 extension Group {
     /// Ends quiescence. The usual deadlines count again.
     mutating func wake() {

@@ -1,6 +1,6 @@
 import Invariants
 
-/// Replaces the table when the slots that this replica lacks are compacted (docs/protocol.md, "Catching up by snapshot"). Meanwhile this
+/// Replaces the table when the slots that this replica lacks are compacted (docs/internals/snapshots.md). Meanwhile this
 /// replica votes as usual, applies nothing, and does not become a candidate.
 extension Group {
     /// The snapshot that this replica waits for, as it would request it now.

@@ -1,4 +1,4 @@
-/// Members that vote and keep the log, and have no rows (docs/protocol.md, "Witnesses").
+/// Members that vote and keep the log, and have no rows (docs/internals/witnesses.md).
 extension Group {
     package var isWitness: Bool { identity.incarnation.isWitness }
     package var hasWitnesses: Bool { chosen.hasWitnesses }

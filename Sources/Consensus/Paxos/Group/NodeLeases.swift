@@ -1,5 +1,5 @@
 /// The leases of a node's quiescent groups. One heartbeat to each peer renews them all, and no group takes a step for that
-/// (docs/protocol.md, "Quiescent groups").
+/// (docs/internals/quiescence.md).
 ///
 /// The driver calls `remove` before each step of a quiescent group, and `add` after each step that leaves it quiescent. So a group
 /// knows every lease that was granted on its behalf before it decides anything.

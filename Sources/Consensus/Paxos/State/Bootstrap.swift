@@ -1,4 +1,4 @@
-/// The replica's stage in the group's bootstrap, which happens once (docs/protocol.md, "Bootstrap").
+/// The replica's stage in the group's bootstrap, which happens once (docs/internals/bootstrap.md).
 ///
 /// The stages are bootstrapping → ready (this replica has stored the incarnations of all first members) → bootstrapped (all confirm that
 /// they stored the same ones). A replica does not vote before that. If the group knows it under another incarnation, it is not a member:

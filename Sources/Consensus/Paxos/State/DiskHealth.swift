@@ -1,4 +1,4 @@
-/// Judges a replica's disk by how long its ledger's syncs take (docs/protocol.md, "Slow disks").
+/// Judges a replica's disk by how long its ledger's syncs take (docs/internals/leadership.md, "Slow disks").
 struct DiskHealth: Hashable, Sendable {
     /// A sync that takes this long is slow.
     static let slowSync: TimeSpan = .milliseconds(50)

@@ -1,4 +1,4 @@
-/// What the first members' programs support, as a bootstrapping replica has heard it (docs/protocol.md, "The first level").
+/// What the first members' programs support, as a bootstrapping replica has heard it (docs/internals/feature-levels.md, "The first level").
 struct FirstLevels: Hashable, Sendable {
     /// One life of each node.
     private var levels: [Life: FeatureLevel]

@@ -1,4 +1,4 @@
-/// Detects that a directory was restored from an older copy (docs/protocol.md, "Rollback evidence").
+/// Detects that a directory was restored from an older copy (docs/internals/rollback.md).
 ///
 /// A replica stores a peer's start durably before it addresses a message to it, and handles only messages addressed to its own current
 /// start. So every replica that has exchanged a vote with a start remembers that start. It replaces the start with a later one only after

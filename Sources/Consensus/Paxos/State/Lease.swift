@@ -1,4 +1,4 @@
-/// A lease that this replica has granted. Until it ends, this replica promises no ballot but the holder's (docs/protocol.md, "Leases and drift").
+/// A lease that this replica has granted. Until it ends, this replica promises no ballot but the holder's (docs/internals/leases.md).
 struct LeaseGrant: Hashable, Sendable {
     /// This replica promises nothing before this moment. An earlier process may have granted a lease just before it ended.
     private let guardedUntil: Instant

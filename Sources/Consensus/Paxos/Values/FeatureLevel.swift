@@ -1,5 +1,5 @@
 /// What all replicas of a group can do. The group uses entries, commands and snapshot contents that an older release can't apply only from
-/// their level on. The leader raises the level through the log (docs/upgrading.md).
+/// their level on. The leader raises the level through the log (docs/internals/feature-levels.md).
 package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt16
 
@@ -9,7 +9,7 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let v1 = FeatureLevel(rawValue: 1)
     /// The group keeps its settings in its log.
     package static let v2 = FeatureLevel(rawValue: 2)
-    /// What release 0.3.0 adds: docs/upgrading.md has the list.
+    /// What release 0.3.0 adds: docs/internals/versions.md has the list.
     package static let v3 = FeatureLevel(rawValue: 3)
     /// What release 0.4.0 adds.
     package static let v4 = FeatureLevel(rawValue: 4)

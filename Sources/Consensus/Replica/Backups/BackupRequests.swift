@@ -3,7 +3,7 @@ import Paxos
 import Rows
 import ShardState
 
-/// What a backup asks of one replica: a snapshot, the end of the log, and the entries between them (docs/protocol.md, "Backups").
+/// What a backup asks of one replica: a snapshot, the end of the log, and the entries between them (docs/internals/backups.md).
 final class BackupRequests {
     /// The most requests of each kind that may wait.
     private static let requestsMax: Int = 8

@@ -3,7 +3,7 @@ internal import DequeModule
 import Rows
 import ShardState
 
-/// The commands that a leader has taken and its table has not applied, in the log's order (docs/protocol.md, "Scripts"). A command is staged
+/// The commands that a leader has taken and its table has not applied, in the log's order (docs/internals/scripts.md). A command is staged
 /// only once a script needs one of its keys. Confined to the table's thread.
 ///
 /// This is a forecast, and safety does not rest on it: a script's effects name the rows that it has found.

@@ -3,7 +3,7 @@ internal import Paxos
 import Rows
 import ShardState
 
-/// Carries out procedures where this node leads the shard (docs/protocol.md, "Scripts").
+/// Carries out procedures where this node leads the shard (docs/internals/scripts.md).
 ///
 /// A procedure waits in the queue of proposals like any command. It runs on the table's thread, and sees the commands before it. Its effects
 /// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that goes to `SlowProcedures`.

@@ -4,7 +4,7 @@ internal import Paxos
 import Rows
 import ShardState
 
-/// Carries out procedures on a thread of their own, one after the other, while the table goes on applying (docs/protocol.md, "Scripts"). The
+/// Carries out procedures on a thread of their own, one after the other, while the table goes on applying (docs/internals/scripts.md). The
 /// later commands of a procedure's session wait for it. Other commands do not.
 ///
 /// The entry says what the procedure has found: if another command has changed that meanwhile, nothing happens. The procedure then runs

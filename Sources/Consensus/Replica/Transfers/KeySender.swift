@@ -6,7 +6,7 @@ package import Rows
 package import ShardState
 package import Sharding
 
-/// Moves keys of this shard to another one while both serve (docs/protocol.md, "Moving keys"). It runs where this shard's leader is. The next leader
+/// Moves keys of this shard to another one while both serve (docs/internals/moving-keys.md). It runs where this shard's leader is. The next leader
 /// begins a new attempt.
 ///
 /// Each step reads some rows, and has the other shard write them. Keys that change meanwhile are copied again. Once few are left,

@@ -2,7 +2,7 @@ import Paxos
 package import ShardState
 package import Sharding
 
-/// Has a shard's leader write the shard's range into the log, where the log lacks it (docs/protocol.md, "A shard's range").
+/// Has a shard's leader write the shard's range into the log, where the log lacks it (docs/internals/moving-keys.md, "A shard's range").
 final class RangeClaim {
     private static let retryDelay: TimeSpan = .milliseconds(500)
 

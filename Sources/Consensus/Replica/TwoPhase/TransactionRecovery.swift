@@ -14,7 +14,7 @@ package struct OverdueTransaction: Hashable, Sendable {
 }
 
 /// Knows a replica's parts of transactions across shards. At the leader it ends those that their coordinators have left
-/// (docs/protocol.md, "Transactions across shards").
+/// (docs/internals/transactions.md, "Transactions across shards").
 final class TransactionRecovery {
     private struct Part {
         var open: OpenTransaction

@@ -144,7 +144,7 @@ package struct OperationContext {
     let now: UInt64
     /// The longest value that any command makes. A cluster's own limit is lower, and is an operand.
     let valueBytesMax: Int
-    /// The entry was proposed below feature level 3, and has to give the result that release 0.2.0 gets (docs/protocol.md, "Sizes").
+    /// The entry was proposed below feature level 3, and has to give the result that release 0.2.0 gets (docs/internals/sizes.md).
     let isSecondLevel: Bool
     /// The entry's own limit on the size of its answer; `Int.max` if it has none.
     let answerBytesMax: Int

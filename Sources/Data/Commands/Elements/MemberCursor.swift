@@ -2,7 +2,7 @@ import Hashing
 import RESP
 import Rows
 
-/// The cursor of `HSCAN`, `SSCAN` and `ZSCAN`, as a client has it (docs/protocol.md, "Collections").
+/// The cursor of `HSCAN`, `SSCAN` and `ZSCAN`, as a client has it (docs/internals/collections.md).
 ///
 /// A shard pages by 64-bit hashes, which many clients can't keep. So a client gets a *bucket*: the upper 40 bits of a hash. The node that parses the
 /// request translates both ways, so log entries and messages are the same in every release.

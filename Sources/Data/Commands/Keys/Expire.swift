@@ -1,7 +1,7 @@
 import RESP
 package import Rows
 
-/// Changes the TTL of a key (docs/protocol.md, "Expiry"). Returns 1 if anything has changed.
+/// Changes the TTL of a key (docs/internals/expiry.md). Returns 1 if anything has changed.
 package struct Expire: WriteOperation {
     package var key: Key
     package var timeToLive: TimeToLive

@@ -1,7 +1,7 @@
 package import Rows
 
 /// Makes a key what a command across shards has made of it. No client sends this: the coordinator has run the command on rows that it has
-/// read, and the shard has checked that they are unchanged (docs/protocol.md, "Transactions across shards").
+/// read, and the shard has checked that they are unchanged (docs/internals/transactions.md, "Transactions across shards").
 package struct PutRow: WriteOperation {
     /// The numbers are those of the codes.
     enum Form: UInt8, CaseIterable {

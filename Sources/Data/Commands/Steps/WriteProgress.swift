@@ -1,6 +1,6 @@
 package import Rows
 
-/// How far a write has come that takes several steps (docs/protocol.md, "Long commands"). It is stored between two steps. Each operation
+/// How far a write has come that takes several steps (docs/internals/long-commands.md). It is stored between two steps. Each operation
 /// says what the fields mean for it.
 package struct WriteProgress: Hashable, Sendable {
     /// The `Work` that the present step may still do. It is not stored.

@@ -2,7 +2,7 @@ import Commands
 import Hashing
 import Rows
 
-/// A command that has its place in the log's order and is not finished (docs/protocol.md, "Long commands").
+/// A command that has its place in the log's order and is not finished (docs/internals/long-commands.md).
 struct DeferredCommand: Sendable {
     let slot: UInt64
     let command: SessionCommand

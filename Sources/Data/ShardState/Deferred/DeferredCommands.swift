@@ -2,7 +2,7 @@ import Commands
 import Hashing
 package import Rows
 
-/// A shard's long commands, and those that wait for them (docs/protocol.md, "Long commands"). They are replicated state beside its rows.
+/// A shard's long commands, and those that wait for them (docs/internals/long-commands.md). They are replicated state beside its rows.
 ///
 /// The log's order stays the order in which commands take effect: a command begins only once no earlier one overlaps it.
 package struct DeferredCommands: Sendable {

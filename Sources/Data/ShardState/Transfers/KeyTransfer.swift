@@ -1,6 +1,6 @@
 package import Rows
 
-/// Keys that move from one shard to another while both serve (docs/protocol.md, "Moving keys"). Both shards have a record of it.
+/// Keys that move from one shard to another while both serve (docs/internals/moving-keys.md). Both shards have a record of it.
 ///
 /// A shard's first range is recorded as keys that come to it, without an attempt.
 package struct KeyTransfer: Hashable, Sendable {

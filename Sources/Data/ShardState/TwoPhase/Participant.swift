@@ -2,7 +2,7 @@ import Commands
 import Invariants
 import Rows
 
-/// Carries out one `TwoPhaseCommand` in a shard (docs/protocol.md, "Transactions across shards").
+/// Carries out one `TwoPhaseCommand` in a shard (docs/internals/transactions.md, "Transactions across shards").
 struct Participant {
     let step: TwoPhaseCommand
     /// The entry that holds `step`.

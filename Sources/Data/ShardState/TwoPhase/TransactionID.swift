@@ -1,6 +1,6 @@
 package import Rows
 
-/// Names one attempt of a transaction across shards (docs/protocol.md, "Transactions across shards").
+/// Names one attempt of a transaction across shards (docs/internals/transactions.md, "Transactions across shards").
 package struct TransactionID: Hashable, Comparable, Sendable {
     /// A coordinator counts its attempts. A shard prepares none whose number is at or below its floor.
     package let number: UInt64

@@ -1,7 +1,7 @@
 import Commands
 import Rows
 
-/// What a transaction across shards writes into the log of a participant (docs/protocol.md, "Transactions across shards").
+/// What a transaction across shards writes into the log of a participant (docs/internals/transactions.md, "Transactions across shards").
 package enum TwoPhaseCommand: Hashable, Sendable {
     /// Waits for the keys, and locks them. That promises nothing: the leader may end the locks after `milliseconds`.
     case lock(TransactionID, Footprint, milliseconds: UInt32)

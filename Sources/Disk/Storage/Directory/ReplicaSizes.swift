@@ -8,7 +8,7 @@ package struct ReplicaSizes: Hashable, Sendable {
 
     package var total: UInt64 { ledger + ledgerLog + table + tableLog + snapshots }
 
-    /// Looks at the directory of a replica that may be open. It opens no file: see rules 2 and 3 of docs/disk-format.md. A file that is gone by
+    /// Looks at the directory of a replica that may be open. It opens no file: see rules 2 and 3 of docs/internals/files.md. A file that is gone by
     /// then counts as empty.
     package init(of directory: String, _ fileSystem: any StorageFileSystem) {
         func size(_ path: String) -> UInt64 { ((try? fileSystem.byteCount(of: path)) ?? nil) ?? 0 }

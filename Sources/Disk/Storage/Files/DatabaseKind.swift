@@ -1,6 +1,6 @@
 import Migrations
 
-/// The two kinds of database files, and their settings in SQLite. docs/disk-format.md gives the reasons.
+/// The two kinds of database files, and their settings in SQLite. docs/internals/files.md gives the reasons.
 enum DatabaseKind {
     case ledger
     case table

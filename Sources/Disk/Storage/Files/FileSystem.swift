@@ -1,6 +1,6 @@
 import Glibc
 
-/// The operating system's directories and names. Never use it on an open database file: see rules 2 and 3 of docs/disk-format.md.
+/// The operating system's directories and names. Never use it on an open database file: see rules 2 and 3 of docs/internals/files.md.
 struct FileSystem: StorageFileSystem {
     static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 

@@ -5,7 +5,7 @@ import ShardState
 package import Sharding
 package import Storage
 
-/// Compares a cluster file's ranges with the shards' stored keys, so that no file hides an acknowledged key (docs/protocol.md, "A shard's range").
+/// Compares a cluster file's ranges with the shards' stored keys, so that no file hides an acknowledged key (docs/internals/moving-keys.md, "A shard's range").
 package struct RangeCheck {
     private let cluster: ClusterDescription
     /// The shards that belong on this node. The value is nil for a shard without files.

@@ -3,7 +3,7 @@ import Foundation
 import Sharding
 import Storage
 
-/// Turns a stopped node's directory into that of a cluster without the other nodes (docs/protocol.md, "Going back").
+/// Turns a stopped node's directory into that of a cluster without the other nodes (docs/internals/backups.md, "Going back").
 ///
 /// The new directory is made inside the old one. One rename decides that it counts, and a start finishes the rest.
 package struct NodeRecovery {

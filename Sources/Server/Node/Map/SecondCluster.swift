@@ -6,7 +6,7 @@ import Storage
 import Transport
 
 /// A node whose cluster file is from before its cluster grew, and whose directory is new or as old, is a cluster of its own. It finds that out
-/// when one of the later nodes dials it (docs/protocol.md, "A second cluster").
+/// when one of the later nodes dials it (docs/internals/bootstrap.md, "A second cluster").
 struct SecondCluster {
     private let configuration: NodeConfiguration
     private let caller: UnknownCaller

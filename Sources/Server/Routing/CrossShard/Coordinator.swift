@@ -24,7 +24,7 @@ package struct TransactionCounts: Hashable, Sendable {
     }
 }
 
-/// Carries out the commands of this event loop's clients whose keys lie in several shards (docs/protocol.md, "Transactions across shards").
+/// Carries out the commands of this event loop's clients whose keys lie in several shards (docs/internals/transactions.md, "Transactions across shards").
 /// It keeps nothing that a recovery would need.
 final class Coordinator {
     typealias Completion = (ServiceReply) -> Void

@@ -7,7 +7,7 @@ import ShardState
 import Sharding
 
 /// Carries out neighbouring reads, or neighbouring writes, of one pipeline, so that none overtakes another in a shard that both use
-/// (docs/protocol.md, "Pipelines across shards").
+/// (docs/internals/pipelines.md, "Pipelines across shards").
 ///
 /// The commands go in rounds. The batches of a round share no shard, and each is one transaction. A round is planned under one map.
 final class PipelineRun {

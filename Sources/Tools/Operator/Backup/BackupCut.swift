@@ -20,7 +20,7 @@ package struct MoveStep: Hashable, Sendable {
 }
 
 /// The last slot of each shard that a backup includes: the latest slots at which no shard has a commit whose prepare another lacks
-/// (docs/protocol.md, "Backups").
+/// (docs/internals/backups.md).
 package struct BackupCut: Hashable, Sendable {
     /// Passes every commit of the snapshots and the logs to its argument. They may be too many for memory, so each pass reads them again.
     package typealias Commits = ((LoggedCommit) -> Void) throws -> Void

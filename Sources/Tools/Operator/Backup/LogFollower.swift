@@ -5,7 +5,7 @@ import ShardState
 package import Sharding
 package import Storage
 
-/// Keeps one generation of a followed backup: it copies the snapshots, and then adds to their logs in rounds (docs/protocol.md, "Going back").
+/// Keeps one generation of a followed backup: it copies the snapshots, and then adds to their logs in rounds (docs/internals/backups.md, "Going back").
 package final class LogFollower {
     package enum Progress: Hashable, Sendable {
         /// The generation has all that was acknowledged before the round.

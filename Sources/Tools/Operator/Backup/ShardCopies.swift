@@ -5,7 +5,7 @@ import ShardState
 import Sharding
 package import Storage
 
-/// Makes the files of a backup, so that they have each transaction across shards wholly or not at all (docs/protocol.md, "Backups").
+/// Makes the files of a backup, so that they have each transaction across shards wholly or not at all (docs/internals/backups.md).
 /// The cluster serves meanwhile.
 package final class ShardCopies {
     package struct Copy {

@@ -2,7 +2,7 @@ import ClusterFile
 import Paxos
 package import Storage
 
-/// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/protocol.md, "Going back").
+/// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/internals/backups.md, "Going back").
 package struct GenerationCopy {
     /// As of the last round that the files have wholly. Nil if they have none.
     package private(set) var manifest: FollowManifest?

@@ -4,7 +4,7 @@ import ShardState
 import Sharding
 import Storage
 
-/// The steps of splits and merges in one shard's log that depend on the other shard (docs/protocol.md, "Going back").
+/// The steps of splits and merges in one shard's log that depend on the other shard (docs/internals/backups.md, "Going back").
 ///
 /// A step may stand in the log several times, and only applying tells which one counts. So its first entry needs the last entry of the step before.
 struct MoveLog {

@@ -5,7 +5,7 @@ import ShardState
 import Sharding
 import Storage
 
-/// Which shards a restore uses, and how far it applies their logs (docs/protocol.md, "Going back"). It changes no file.
+/// Which shards a restore uses, and how far it applies their logs (docs/internals/backups.md, "Going back"). It changes no file.
 struct RestoreCut {
     let shards: [LoggedShard]
     /// The last slot of each shard's log that the point allows. The cut may lie before it.

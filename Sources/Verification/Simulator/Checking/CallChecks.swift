@@ -119,7 +119,7 @@ package struct CallChecks: Sendable {
     }
 
     /// Writes of one process take effect in the order in which they were handed over, even if they belong to different sessions. Where the shard has taken
-    /// keys back, this need not hold for two that were unanswered at the same time (docs/protocol.md, "Moving keys").
+    /// keys back, this need not hold for two that were unanswered at the same time (docs/internals/moving-keys.md).
     private func order(_ effective: [SessionCommand]) -> [String] {
         var handedOver: [String: ClientCall] = [:]
         var repeated: Set<String> = []

@@ -46,7 +46,7 @@ enum FaultKind: String, CaseIterable {
     /// All kinds but those that belong to runs which are selected separately.
     static let usual = allCases.filter { $0 != .absence && $0 != .lostReplies }
 
-    /// Damage that a run may draw. The other kinds of damage are known to go unnoticed sometimes: docs/testing.md, "What is not covered".
+    /// Damage that a run may draw. The other kinds of damage are known to go unnoticed sometimes: docs/internals/simulation-checks.md, "What is not covered".
     static let damage: [FaultKind] = [
         .flippedLedger, .lostLedger, .lostLedger, .lostTable, .flippedTableLog, .flippedSnapshot, .wrongRow, .wrongRow, .rolledBack,
         .rolledBack,
