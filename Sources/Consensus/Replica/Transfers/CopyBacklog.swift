@@ -1,0 +1,113 @@
+internal import DequeModule
+import Rows
+import ShardState
+
+/// The keys and elements that one attempt of a transfer has yet to read, and the order in which it reads them. Does no I/O.
+struct CopyBacklog {
+    enum Step {
+        case read(Read)
+        /// Little enough is left to copy it while no shard serves the keys.
+        case handOver
+        /// The keys have been handed over, and nothing is left to copy.
+        case finish
+    }
+
+    enum Read {
+        case scan(after: UInt64)
+        case keys([[UInt8]])
+        case collections([CopiedCollections.Unfinished])
+        case changedElements([(key: [UInt8], change: ElementChange)])
+    }
+
+    /// The first pass copies every row that existed when the attempt began.
+    private enum FirstPass {
+        /// The scan has not reached the rows with higher ids.
+        case scanning(after: UInt64)
+        /// The first `changedKeyCount` of `changedKeys` changed before the scan ended. Some of them have never been copied.
+        case scanned(changedKeyCount: Int)
+        case complete
+    }
+
+    /// Beyond this many, changed keys are copied first, which bounds their memory.
+    private static let changedKeysMax: Int = 65_536
+
+    var collections: CopiedCollections = CopiedCollections()
+    private var firstPass: FirstPass = .scanning(after: 0)
+    /// Keys that the scan has found, and that have not been read.
+    private var scannedKeys: Deque<[UInt8]> = []
+    private var changedKeys: UniqueQueue<[UInt8]> = UniqueQueue()
+    /// The last step has read all changed keys. Each of them might have been a large collection.
+    private var hasReadChangedKeys: Bool = false
+
+    var isFirstPass: Bool { if case .complete = firstPass { false } else { true } }
+
+    var hasReadScannedKeys: Bool { if case .scanning = firstPass { false } else { scannedKeys.isEmpty } }
+
+    /// How many changed rows wait. Nil while other rows have yet to be copied for the first time.
+    mutating func changedRowCount() -> Int? { isFirstPass || collections.hasUnfinished() ? nil : changedKeys.count + collections.backlog }
+
+    /// `next` is the cursor of the scan's next page, or 0 after its last page.
+    mutating func add(scanned keys: [[UInt8]], next: UInt64) {
+        scannedKeys += keys.filter { !changedKeys.contains($0) }
+        firstPass = next == 0 ? .scanned(changedKeyCount: changedKeys.count) : .scanning(after: next)
+    }
+
+    /// Queues the changes within `keys`, and charges `throttle` for those that delay the end of the copy.
+    mutating func add(_ changes: KeyChanges, in keys: KeyBounds, _ sizes: BatchSizes, charging throttle: inout WriteThrottle) {
+        // The first pass ends however much changes behind it, unless a collection grows ahead of it.
+        let isThrottled: Bool = !isFirstPass || changedKeys.count > Self.changedKeysMax
+        for change in changes.changes where keys.contains(change.key) {
+            if changedKeys.append(change.key), isThrottled { throttle.added(1, perStep: sizes.keys.count) }
+        }
+        for change in changes.elements {
+            let effect: CopiedCollections.Effect = collections.note(change)
+            if effect == .aheadOfCopy || effect == .copiedAgain && isThrottled { throttle.added(1, perStep: sizes.elements.count) }
+            if effect == .copiedAgain, let key = collections.dropIfOutdated(change.collection, slack: 4 * sizes.elements.max) {
+                _ = changedKeys.append(key)
+            }
+        }
+    }
+
+    /// Rows that were never copied come before changed ones. Otherwise hot keys would starve them.
+    /// - Parameter isStalled: holding writes back does not shrink the backlog.
+    mutating func nextStep(_ sizes: BatchSizes, isStalled: Bool, isHandedOver: Bool) -> Step {
+        if changedKeys.count > Self.changedKeysMax { return takeChangedKeys(sizes) }
+        if !scannedKeys.isEmpty { return takeScannedKeys(sizes) }
+        if case .scanning(let id) = firstPass { return .read(.scan(after: id)) }
+        if collections.hasUnfinished() { return continueCopy(of: collections.nextUnfinished(elementCount: sizes.elements.count)) }
+        if case .scanned(let changedKeyCount) = firstPass, changedKeyCount > 0 { return takeChangedKeys(sizes) }
+        firstPass = .complete
+        // The same keys change again and again. After the hand-over, only the commands on the moving keys wait.
+        if isStalled { return .handOver }
+        if let growing = collections.nextGrowing(elementCount: sizes.elements.count) { return continueCopy(of: [growing]) }
+        if collections.changedCount > sizes.elements.count { return takeChangedElements(sizes) }
+        if changedKeys.count > (hasReadChangedKeys ? sizes.keys.count : 0) { return takeChangedKeys(sizes) }
+        // The rest takes one or two more steps.
+        if !isHandedOver { return .handOver }
+        if !changedKeys.isEmpty { return takeChangedKeys(sizes) }
+        if collections.changedCount > 0 { return takeChangedElements(sizes) }
+        return .finish
+    }
+
+    private mutating func takeScannedKeys(_ sizes: BatchSizes) -> Step {
+        let keys: [[UInt8]] = Array(scannedKeys.prefix(sizes.keys.count))
+        scannedKeys.removeFirst(keys.count)
+        return .read(.keys(keys))
+    }
+
+    private mutating func takeChangedKeys(_ sizes: BatchSizes) -> Step {
+        let keys: [[UInt8]] = changedKeys.removeFirst(atMost: sizes.keys.count)
+        hasReadChangedKeys = changedKeys.isEmpty
+        if case .scanned(let count) = firstPass { firstPass = .scanned(changedKeyCount: max(count - keys.count, 0)) }
+        return .read(.keys(keys))
+    }
+
+    private mutating func continueCopy(of parts: [CopiedCollections.Unfinished]) -> Step {
+        hasReadChangedKeys = false
+        return .read(.collections(parts))
+    }
+
+    private mutating func takeChangedElements(_ sizes: BatchSizes) -> Step {
+        .read(.changedElements(collections.takeChanges(atMost: sizes.elements.count)))
+    }
+}

@@ -1,0 +1,159 @@
+import Commands
+import Paxos
+import Rows
+import ShardState
+
+/// Reads the rows of a transfer's backlog from this node's table into the outbox, and slows writers down that outrun it.
+final class RowReader {
+    private typealias NewCollection = (key: [UInt8], row: TransferredRow, collection: Collection)
+
+    private static let rowsPerScan: Int = 1024
+
+    var outbox: Outbox = Outbox()
+    var sizes: BatchSizes
+    var throttle: WriteThrottle
+    private(set) var backlog: CopyBacklog = CopyBacklog()
+    /// Keys read in all attempts.
+    private(set) var keyCount: Int = 0
+    /// Elements read in all attempts, of the collections that take several steps.
+    private(set) var elementCount: Int = 0
+
+    private let keys: KeyBounds
+    private let requests: TransferRequests
+    private let pass: RowPass
+
+    init(_ keys: KeyBounds, _ requests: TransferRequests, _ pass: RowPass, sizes: BatchSizes, throttle: WriteThrottle) {
+        self.keys = keys
+        self.requests = requests
+        self.pass = pass
+        self.sizes = sizes
+        self.throttle = throttle
+    }
+
+    /// Forgets the progress of the attempt.
+    func reset() {
+        backlog = CopyBacklog()
+        outbox = Outbox()
+        sizes.step.reset()
+    }
+
+    func add(_ changes: KeyChanges) { backlog.add(changes, in: keys, sizes, charging: &throttle) }
+
+    /// Decides whether the leader holds writes back during the next step.
+    func updateThrottle(at now: Instant) {
+        let changedRowCount: Int? = backlog.changedRowCount()
+        throttle.beginStep(backlog: changedRowCount, at: now)
+    }
+
+    func nextStep(isHandedOver: Bool) -> CopyBacklog.Step {
+        backlog.nextStep(sizes, isStalled: throttle.isStalled, isHandedOver: isHandedOver)
+    }
+
+    /// Calls `then` once the rows are in the outbox. A failure goes to `TransferRequests.onFailure` instead.
+    func perform(_ read: CopyBacklog.Read, then: @escaping () -> Void) {
+        switch read {
+        case .scan(let id): scan(after: id, then: then)
+        case .keys(let names): readKeys(names, then: then)
+        case .collections(let parts): readCollections(parts, then: then)
+        case .changedElements(let changes): readChangedElements(changes, then: then)
+        }
+    }
+
+    private func scan(after id: UInt64, then: @escaping () -> Void) {
+        let cursor: UInt64 = pass.position(after: id, requests.access.read)
+        requests.read(.scan(after: cursor, count: Self.rowsPerScan, pattern: nil, in: nil)) { [self] outcome in
+            guard case .page(let next, let found) = outcome else { return requests.onFailure(.transient) }
+            backlog.add(scanned: found.filter { keys.contains($0) }, next: next)
+            then()
+        }
+    }
+
+    private func readKeys(_ names: [[UInt8]], then: @escaping () -> Void) {
+        requests.read(.movingRows(keys: names)) { [self] outcome in
+            guard case .items(let answers) = outcome, case .items(let items) = answers.first, case .integers(let slots) = answers.last,
+                items.count == names.count, slots.count == names.count
+            else { return requests.onFailure(.transient) }
+            var new: [NewCollection] = []
+            for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
+                let slot: UInt64? = number.map { UInt64(clamping: $0) }
+                let id: UInt64? = if case .collection(let collection)? = row?.content { collection.id } else { nil }
+                let isNew: Bool = !backlog.collections.confirm(key, has: id)
+                switch row?.content {
+                case nil: outbox.append(.removed(key: key))
+                case .string(let value): outbox.append(.string(key: key, value: value, expiresAt: row?.expiresAt, modifiedSlot: slot))
+                case .collection(let collection):
+                    let part: TransferredRow = .collection(
+                        key: key, collection, expiresAt: row?.expiresAt, isNew: isNew, modifiedSlot: slot)
+                    if isNew { new.append((key, part, collection)) } else { outbox.append(part) }
+                }
+            }
+            keyCount += names.count
+            readFirstElements(of: new) { [self] in
+                sizes.didRead(keyCount: names.count, byteCount: outbox.byteCount)
+                then()
+            }
+        }
+    }
+
+    /// Small collections are copied whole. Larger ones continue from where their first elements end.
+    private func readFirstElements(of new: [NewCollection], then: @escaping () -> Void) {
+        guard !new.isEmpty else { return then() }
+        readElements(new.map { ($0.collection.id, .all, sizes.firstElementCount) }) { [self] found in
+            var unreadCount: Int = 0
+            for ((key, row, collection), elements) in zip(new, found) {
+                outbox.append(row)
+                append(elements, of: key)
+                guard elements.count == sizes.firstElementCount, let last = elements.last else { continue }
+                backlog.collections.add(collection, key: key, next: last.subkey + [0])
+                unreadCount += CopiedCollections.size(of: collection)
+            }
+            // Two more steps are charged: this one, and the last one, which is seldom full. With less, a client that replaces one
+            // collection again and again could keep the copy busy without any debt.
+            if !backlog.isFirstPass, unreadCount > 0 {
+                throttle.added(unreadCount + 2 * sizes.elements.count, perStep: sizes.elements.count)
+            }
+            then()
+        }
+    }
+
+    private func readCollections(_ parts: [CopiedCollections.Unfinished], then: @escaping () -> Void) {
+        readElements(parts.map { ($0.id, ElementRange(from: $0.next, to: ElementRange.all.upper), $0.limit) }) { [self] found in
+            for (part, elements) in zip(parts, found) {
+                elementCount += elements.count
+                let next: [UInt8]? = elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil
+                backlog.collections.advance(part.id, by: elements.count, to: next)
+                append(elements, of: part.key)
+            }
+            sizes.didRead(elementCount: found.reduce(0) { $0 + $1.count }, byteCount: outbox.byteCount)
+            then()
+        }
+    }
+
+    private func readChangedElements(_ changes: [(key: [UInt8], change: ElementChange)], then: @escaping () -> Void) {
+        readElements(changes.map { ($1.collection, ElementRange(from: $1.subkey, to: $1.subkey + [0]), 1) }) { [self] found in
+            var start: Int = 0
+            for end in changes.indices where end + 1 == changes.count || changes[end + 1].key != changes[end].key {
+                let elements: [TransferredRow.ChangedElement] = (start...end).map {
+                    TransferredRow.ChangedElement(subkey: changes[$0].change.subkey, value: found[$0].first?.value)
+                }
+                outbox.append(elements, of: changes[end].key, partBytesMax: sizes.byteCount)
+                start = end + 1
+            }
+            sizes.didRead(elementCount: changes.count, byteCount: outbox.byteCount)
+            then()
+        }
+    }
+
+    /// Reads parts of collections, all as of one slot.
+    private func readElements(_ parts: [(collection: UInt64, range: ElementRange, limit: Int)], then: @escaping ([[Element]]) -> Void) {
+        let queries: [Command] = parts.map { .query(.elements(of: $0.collection, $0.range, limit: $0.limit)) }
+        requests.read(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
+            guard case .transaction(let outcomes?) = outcome, outcomes.count == parts.count else { return requests.onFailure(.transient) }
+            then(outcomes.map { [Element]($0) ?? [] })
+        }
+    }
+
+    private func append(_ elements: [Element], of key: [UInt8]) {
+        outbox.append(elements.map { .init(subkey: $0.subkey, value: $0.value) }, of: key, partBytesMax: sizes.byteCount)
+    }
+}
