@@ -64,7 +64,8 @@ package final class GatewayServer {
                     if let encryption {
                         try channel.pipeline.syncOperations.addHandler(Self.detector(encryption, gateways.current))
                     }
-                    try channel.pipeline.syncOperations.addHandler(ClientHandler(gateway: gateways.current, isAlone: encryption == nil))
+                    try channel.pipeline.syncOperations.addHandler(
+                        ClientHandler(gateway: gateways.current, isOnlyHandler: encryption == nil))
                 }
             }
         return Listening.start(bootstrap, at: address, eventLoop: eventLoop)

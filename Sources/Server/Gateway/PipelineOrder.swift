@@ -142,11 +142,11 @@ final class PipelineOrder {
     func release() {
         releaseCrossShard()
         if !procedures.isEmpty { sendProcedures(besides: 0) }
-        if let (procedure, sequence) = needsOtherShard, handler.ring.isFirst(sequence) {
+        if let (procedure, sequence) = needsOtherShard, handler.replies.ring.isFirst(sequence) {
             needsOtherShard = nil
             send(.needsOtherShard(procedure), procedure, sequence)
         }
-        while let (publication, sequence) = publications.first, handler.ring.isFirst(sequence) {
+        while let (publication, sequence) = publications.first, handler.replies.ring.isFirst(sequence) {
             publications.removeFirst()
             handler.flow.completed()
             handler.fill(sequence, .reply(.integer(Int64(handler.gateway.publish(publication)))))
@@ -209,13 +209,13 @@ final class PipelineOrder {
         handler.flow.procedureCount -= 1
         guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
             if case .failed = reply, let client = handler.client { handler.gateway.scriptHasFailed(client) }
-            _ = handler.completesTransaction(sequence, with: nil)
+            _ = handler.transactions.completesTransaction(sequence, with: nil)
             return handler.completed(sequence, reply, isQuery: false)
         }
-        if let reads = answer.reads { handler.ring.waitingSlot(sequence)?.tracked?.scriptKeys = reads.keys }
+        if let reads = answer.reads { handler.replies.ring.waitingSlot(sequence)?.tracked?.scriptKeys = reads.keys }
         for publication in answer.publications { _ = handler.gateway.publish(publication) }
         handler.order.estimate.observe(answer.reply.count)
-        if handler.completesTransaction(sequence, with: answer.reply) { return }
+        if handler.transactions.completesTransaction(sequence, with: answer.reply) { return }
         handler.flow.completed()
         handler.answered(sequence, .reply(.written(answer.reply)), answer.reply.count, isQuery: false)
     }

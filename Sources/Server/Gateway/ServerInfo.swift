@@ -48,7 +48,7 @@ final class ServerInfo {
         gateway.gather { gateway in
             LoopNumbers(
                 counters: gateway.counters, totals: gateway.clock.totals,
-                blocked: gateway.handlers.values.compactMap(\.blocked).map { ($0.keys, $0.awaitsGroup) },
+                blocked: gateway.handlers.values.compactMap(\.waiting.blocked).map { ($0.keys, $0.awaitsGroup) },
                 subscriberCount: gateway.handlers.values.count { $0.client?.isSubscriber ?? false },
                 rate: gateway.rate.value(at: gateway.eventLoop.now))
         } completion: { [self] loops in

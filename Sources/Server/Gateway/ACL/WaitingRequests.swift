@@ -1,44 +1,61 @@
 import NIOCore
 import RESP
 
-/// Copies of a connection's requests that were allowed and may wait for long. They are checked again when the users change.
+/// The requests that a connection has taken and that wait. They keep their arguments, since a change of the users checks them again.
 struct WaitingRequests {
-    /// The request of `ClientHandler.next`. Nil if that waits only for commands that are under way.
-    var next: CopiedArguments?
-    /// The request of `ClientHandler.blocked`.
-    var blocked: CopiedArguments?
-}
+    /// The action that waits for commands of another kind, or for the end of a pause.
+    var next: Action?
+    /// The arguments of the request taken last. Nil if that request can wait only for commands in flight.
+    private(set) var nextArguments: CopiedArguments?
+    /// The command with which the client is blocked.
+    private(set) var blocked: BlockedCommand?
+    private(set) var blockedArguments: CopiedArguments?
 
-extension ClientHandler {
-    /// Most requests are not copied: they are carried out within the request timeout, and nothing of them lasts.
-    func keepIfWaiting(_ arguments: Arguments, _ action: Action) {
-        let lasts =
+    /// Most requests are not copied: they end within the request timeout, and leave no subscription behind.
+    mutating func keepArguments(_ arguments: Arguments, of action: Action, _ gateway: Gateway) {
+        let mayLast: Bool =
             switch action {
             case .blocked, .subscription: true
             default: gateway.options.pause != nil || gateway.options.awaitsUsers
             }
-        waiting.next = lasts ? CopiedArguments(arguments) : nil
+        nextArguments = mayLast ? CopiedArguments(arguments) : nil
     }
 
+    /// `command` belongs to the request taken last.
+    mutating func beginBlocking(_ command: BlockedCommand) {
+        blocked = command
+        blockedArguments = nextArguments
+    }
+
+    mutating func endBlocking() {
+        blocked = nil
+        blockedArguments = nil
+    }
+}
+
+extension ClientHandler {
     /// Ends the wait of a request for the node's first users.
     func giveUpWaitingForUsers(takenBy time: NIODeadline) {
-        guard next?.concernsKeys == true, let client, client.lastRequestAt <= time else { return }
-        next = .error("UNAVAILABLE this node has not reached its cluster yet, and nothing has happened: decree status says what is missing")
+        guard waiting.next?.concernsKeys == true, let client, client.lastRequestAt <= time else { return }
+        waiting.next = .error(
+            "UNAVAILABLE this node has not reached its cluster yet, and nothing has happened: decree status says what is missing")
         scheduleProcessing()
     }
 
     /// The client's ACL rules have changed.
     func checkWaitingRequests() {
         guard let client else { return }
-        if let action = next {
-            var refusal = waiting.next.flatMap { gateway.refusal(of: $0, from: client, in: .alone) }
+        if let action = waiting.next {
+            var refusal = waiting.nextArguments.flatMap { gateway.refusal(of: $0, from: client, in: .alone) }
             if case .execute(let transaction) = action { refusal = gateway.refusal(of: transaction, from: client) ?? refusal }
             if let refusal {
-                next = .error(refusal.text)
+                waiting.next = .error(refusal.text)
                 scheduleProcessing()
             }
         }
-        if let blocked, let request = waiting.blocked, let refusal = gateway.refusal(of: request, from: client, in: .alone) {
+        if let blocked = waiting.blocked, let request = waiting.blockedArguments,
+            let refusal = gateway.refusal(of: request, from: client, in: .alone)
+        {
             blocked.refuse(refusal)
         }
     }
@@ -46,7 +63,7 @@ extension ClientHandler {
     /// Closes the connection of a client whose access is revoked. Requests that it has sent already are dropped.
     func revoke() {
         stop()
-        blocked?.clientHasLeft()
+        waiting.blocked?.clientHasLeft()
         closeNow()
     }
 }

@@ -79,7 +79,7 @@ enum ClientCommands {
             let withError = arguments.count == 4 && arguments.isWord(3, "ERROR")
             return .gathering { reply in
                 gateway.gather { gateway in
-                    gateway.handlers[UInt64(clamping: id)]?.blocked?.unblock(withError: withError) ?? false
+                    gateway.handlers[UInt64(clamping: id)]?.waiting.blocked?.unblock(withError: withError) ?? false
                 } completion: { areUnblocked in
                     reply(.integer(areUnblocked.contains(true) ? 1 : 0))
                 }

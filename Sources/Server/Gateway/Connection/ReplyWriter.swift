@@ -1,0 +1,137 @@
+import Commands
+import NIOCore
+import RESP
+import Replica
+
+/// Encodes a connection's replies into its output, in the order of their requests. A command counts in `Admission` from the reservation
+/// of its reply until its answer.
+///
+/// This is a class because writing a reply may push an invalidation to the same connection.
+final class ReplyWriter {
+    /// Whether `CLIENT REPLY` suppresses the reply to the current action. The client is asked once for each action.
+    private enum Suppression {
+        case noAction
+        case dispatching(isSilent: Bool)
+        /// The action has to wait, and is dispatched again later.
+        case deferred(isSilent: Bool)
+    }
+
+    var ring: ReplyRing = ReplyRing()
+    /// Nil until the gateway has admitted the connection.
+    var client: ClientState?
+    private(set) var output: ReplyOutput
+
+    private let gateway: Gateway
+    private var share: Admission.Share = Admission.Share()
+    private var suppression: Suppression = .noAction
+
+    init(_ gateway: Gateway) {
+        self.gateway = gateway
+        output = ReplyOutput(pieceBytesMax: gateway.limits.heldOutputBytes)
+    }
+
+    /// The size of the replies that the client has not taken.
+    var heldBytes: Int { output.heldBytes + ring.heldBytes }
+
+    /// Whether admission control lets the connection begin another command.
+    var admitsCommand: Bool { gateway.admission.admits(share) }
+
+    private var isSilent: Bool { if case .dispatching(let isSilent) = suppression { isSilent } else { false } }
+
+    // MARK: - Actions
+
+    func beginAction(of client: ClientState) {
+        let isSilent: Bool = if case .deferred(let isSilent) = suppression { isSilent } else { client.takeSilence() }
+        suppression = .dispatching(isSilent: isSilent)
+    }
+
+    func endAction(isDeferred: Bool) { suppression = isDeferred ? .deferred(isSilent: isSilent) : .noAction }
+
+    // MARK: - Replies that come later
+
+    /// Reserves the reply to a command, and returns its sequence.
+    func reserve(for command: consuming CommandUnderway, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
+        if command.work > 0 { gateway.admission.began(command.work, &share) }
+        return ring.append(ReplyRing.Slot(form: form, version: version, answer: .waiting, isSilent: isSilent, command: command))
+    }
+
+    /// Reserves a reply of the gateway itself, and returns its sequence.
+    func reserve(_ version: ProtocolVersion) -> Int {
+        ring.append(ReplyRing.Slot(form: .value, version: version, answer: .waiting, isSilent: isSilent))
+    }
+
+    func routed(_ sequence: Int, to shard: Int?) {
+        if let work = ring.set(shard: shard, of: sequence) { gateway.admission.routed(work, to: shard, &share) }
+    }
+
+    /// Fills a reserved reply, and writes all replies that no longer wait for an earlier one.
+    func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
+        if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }
+        // Most answers belong to the oldest reply owed.
+        if let slot = ring.popWaiting(sequence) {
+            ended(slot.command)
+            write(answer, for: slot)
+        } else {
+            ended(ring.fill(sequence, with: answer))
+        }
+        while let slot = ring.popAnswered() { write(slot.answer, for: slot) }
+    }
+
+    private func ended(_ command: CommandUnderway?) {
+        guard let command else { return }
+        gateway.admission.ended(command, &share)
+        gateway.clock.answered(command, client, isBatchScheduled: gateway.scheduler.isBatchScheduled)
+    }
+
+    private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
+        defer { if let tracked = slot.tracked, let client { writeInvalidations(after: tracked, client) } }
+        guard !slot.isSilent else { return }
+        let start: Int = output.newest.readableBytes
+        output.newest.write(answer, in: slot.form, as: slot.version)
+        if let command = slot.command, output.newest.getInteger(at: output.newest.readerIndex + start) == UInt8(ascii: "-") {
+            gateway.clock.countError(output.newest.readableBytesView.dropFirst(start + 1), command: command.ordinal)
+        }
+        output.cut()
+    }
+
+    private func writeInvalidations(after command: TrackedCommand, _ client: ClientState) {
+        for keys in command.invalidations(client, gateway) {
+            guard let mode = client.tracking else { return }
+            if mode.redirect == nil, client.version == .resp3 {
+                output.newest.write(.invalidation(of: keys), as: .resp3)
+            } else {
+                gateway.withClients { $0.invalidate(keys, for: client.id) }
+            }
+        }
+    }
+
+    // MARK: - Replies that are known at once
+
+    /// Appends a reply behind all replies that are owed.
+    func append(_ reply: Reply, _ version: ProtocolVersion) {
+        // `CLIENT REPLY` does not suppress pushes.
+        let isPush: Bool = if case .push = reply { true } else { false }
+        if isSilent, !isPush { return }
+        if ring.isEmpty {
+            output.newest.write(reply, as: version)
+            output.cut()
+        } else {
+            _ = ring.append(ReplyRing.Slot(form: .value, version: version, answer: .reply(reply)))
+        }
+    }
+
+    /// Writes an encoded message ahead of the replies that are owed.
+    func push(_ message: ByteBuffer) {
+        output.newest.writeImmutableBuffer(message)
+        output.cut()
+    }
+
+    // MARK: - Closing
+
+    /// Releases the work of all unanswered commands, since some of them were never sent and get no answer. Call this only once.
+    func releaseAdmission() {
+        for command in ring.waitingCommands { gateway.admission.ended(command, &share) }
+    }
+
+    func discardOutput() { output = ReplyOutput(pieceBytesMax: 0) }
+}

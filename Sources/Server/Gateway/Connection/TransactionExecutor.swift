@@ -1,0 +1,139 @@
+import Commands
+import RESP
+import Replica
+import Routing
+import Rows
+import Scripting
+import ShardState
+
+/// Runs `WATCH` and `EXEC` for one connection. Queued requests that need the connection, such as `SELECT`, run after the commit.
+///
+/// A completion captures `handler`, which keeps the executor alive as well.
+final class TransactionExecutor {
+    private unowned let handler: ClientHandler
+    /// The transaction that runs as a procedure, if some of its requests need the connection. A request is nil if the leader runs it.
+    private var pendingProcedure: (sequence: Int, requests: [CopiedArguments?])?
+
+    init(_ handler: ClientHandler) { self.handler = handler }
+
+    private var gateway: Gateway { handler.gateway }
+
+    func watch(_ keys: [[UInt8]], _ action: Action, _ dispatcher: ActionDispatcher) {
+        // A later read must not come before the moment from which the keys are watched.
+        guard let sequence = dispatcher.begin(action, .alone, .ok) else { return }
+        let client: ClientState = dispatcher.client
+        let number: Int = client.watchNumber
+        gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [handler] reply in
+            guard case .outcome(.integers(let slots)) = reply, slots.count == keys.count else {
+                return handler.completed(sequence, .service(reply), isQuery: true)
+            }
+            client.watch(zip(keys, slots).map { WatchedKey(key: $0, modifiedSlot: UInt64(clamping: $1 ?? 0)) }, number: number)
+            handler.completed(sequence, .service(.outcome(.done)), isQuery: true)
+        }
+    }
+
+    /// A transaction that only reads keeps its order with the writes around it like any read.
+    func execute(_ queued: QueuedTransaction, _ action: Action, _ dispatcher: ActionDispatcher) {
+        guard let interpreter = handler.interpreter else { return }
+        let client: ClientState = dispatcher.client
+        let order: PipelineOrder = handler.order
+        let parts: [QueuedTransaction.Part] = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
+        let commands: [Command] = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
+        let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
+        // Only a procedure lists the keys of several shards.
+        if queued.hasScripts || concernsAllShards && commands.contains(where: { $0.write == nil && $0.concernsAllKeys }) {
+            return runAsProcedure(queued, action, dispatcher)
+        }
+        let writes: Bool = commands.contains { $0.write != nil }
+        let isPlain: Bool = !parts.contains(where: \.isDeferred)
+        let watched: [WatchedKey] = client.watched
+        var keys: [Key] { queued.keys + watched.map(\.key) }
+        let isLogged: Bool = writes || isPlain && order.logsRead(of: keys)
+        let mustWait: Bool = concernsAllShards || !isPlain && (!writes || order.holdsPublications)
+        var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? dispatcher.kind(ofWrite: .several(keys), commands) : .query
+        // Transactions across shards are answered in any order, and so would be their messages.
+        if kind == .crossShard, !isPlain { kind = .alone }
+        guard let sequence = dispatcher.begin(action, kind, .transaction, isReadOnly: kind != .alone && !writes) else { return }
+        client.unwatch()
+        // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
+        if parts.contains(where: \.usesConnection) { handler.barrier = .transaction }
+        let transaction: Transaction = Transaction(conditions: watched, commands: commands)
+        if client.tracking != nil {
+            let read: [Key] = interpreter.queue.readKeys(of: queued)
+            handler.replies.ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
+        }
+        guard !commands.isEmpty || !watched.isEmpty else {
+            return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
+        }
+        let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
+        order.execute(.command(command), sequence) { [handler] in
+            handler.transactions.completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
+        }
+    }
+
+    /// Call this when any procedure has ended. `reply` is in RESP, and nil after a failure. Returns true if the procedure was a committed
+    /// transaction with requests that need the connection. The executor then runs these requests and answers the client.
+    func completesTransaction(_ sequence: Int, with reply: Bytes?) -> Bool {
+        guard pendingProcedure?.sequence == sequence, let requests = pendingProcedure.take()?.requests else { return false }
+        guard let items = reply.flatMap(WrittenReplies.items), items.count == requests.count else {
+            handler.barrier = nil
+            return false
+        }
+        let parts: [QueuedTransaction.Part] = zip(requests, items).map { $0.map(QueuedTransaction.Part.other) ?? .reply(.written($1)) }
+        completed(sequence, .outcome(.transaction([])), of: parts, isQuery: false)
+        return true
+    }
+
+    /// In the procedure, a `PING` stands in for each request that needs the connection.
+    private func runAsProcedure(_ queued: QueuedTransaction, _ action: Action, _ dispatcher: ActionDispatcher) {
+        let client: ClientState = dispatcher.client
+        let own: [CopiedArguments?] = queued.requests.map { TransactionQueue.needsConnection($0) ? $0 : nil }
+        let keys: [Key] = queued.keys + client.watched.map(\.key)
+        let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
+        let procedure: Procedure = Procedure(
+            watched: client.watched, requests: zip(queued.requests, own).map { $1 == nil ? $0.all : [Bytes("PING".utf8)] },
+            sources: queued.sources, database: client.database, isTransaction: true, replyVersion: UInt8(client.version.rawValue),
+            keys: isLocal ? queued.keys.prefix(1) + client.watched.map(\.key) : keys, user: client.restrictedName)
+        let listsKeys: Bool = gateway.service.shardCount > 1 && queued.concernsAllKeys
+        guard let sequence = dispatcher.begin(action, listsKeys ? .alone : dispatcher.kind(of: procedure), .transaction) else { return }
+        client.unwatch()
+        if own.contains(where: { $0 != nil }) {
+            pendingProcedure = (sequence, own)
+            handler.barrier = .transaction
+        }
+        dispatcher.run(procedure, sequence)
+    }
+
+    private func completed(_ sequence: Int, _ reply: ServiceReply, of parts: [QueuedTransaction.Part], isQuery: Bool) {
+        let handler: ClientHandler = handler
+        let hasBarrier: Bool = parts.contains(where: \.usesConnection)
+        guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
+            if hasBarrier { handler.barrier = nil }
+            return handler.completed(sequence, reply, isQuery: isQuery)
+        }
+        var missing: [(index: Int, reply: GatheredReply)] = []
+        // The requests without keys run now, after the commit.
+        let replies: [TransactionReply] = parts.indices.map { index -> TransactionReply in
+            switch parts[index] {
+            case .command(_, let form): .outcome(form)
+            case .reply(let reply): .known(reply)
+            case .publication(let publication): .known(.integer(Int64(gateway.publish(publication))))
+            case .other(let request): .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
+            }
+        }
+        func finish(_ replies: [TransactionReply]) {
+            if hasBarrier { handler.barrier = nil }
+            handler.completed(sequence, .transaction(outcomes, replies), isQuery: isQuery)
+        }
+        guard !missing.isEmpty else { return finish(replies) }
+        var all: [TransactionReply] = replies
+        var missingCount: Int = missing.count
+        for (index, gathered) in missing {
+            gathered.completion = { reply in
+                all[index] = .known(reply)
+                missingCount -= 1
+                if missingCount == 0 { finish(all) }
+            }
+        }
+    }
+}
