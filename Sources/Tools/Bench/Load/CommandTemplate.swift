@@ -38,7 +38,7 @@ package enum ExpectedReply: Hashable, Sendable {
         case .value:
             guard settings.peer == .etcd else { return reply.valueLength == settings.valueSize }
             // etcd's gateway omits an empty value.
-            return reply.valueLength ?? 0 == Base64.length(settings.valueSize)
+            return reply.valueLength ?? 0 == EtcdDialect.base64Length(settings.valueSize)
         case .integer(let least):
             guard case .integer(let number) = reply else { return false }
             return number >= least

@@ -1,3 +1,4 @@
+import Foundation
 import RESP
 
 /// etcd's HTTP/JSON gateway. Each request is a POST, and a connection handles one at a time.
@@ -15,18 +16,24 @@ package struct EtcdDialect {
         "POST \(path) HTTP/1.1\r\nHost: \(host)\r\nContent-Type: application/json\r\nContent-Length: "
     }
 
-    /// A read is linearizable, which is etcd's default. Writes in place, so that the load costs about the same in both protocols.
+    /// A read is linearizable, which is etcd's default.
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
-        let valueLength = request == .set ? Self.valueField.utf8CodeUnitCount + Base64.length(value.count) : 0
+        let valueLength = request == .set ? Self.valueField.utf8CodeUnitCount + Self.base64Length(value.count) : 0
         queue.append(request == .set ? putHead : rangeHead)
-        queue.append(decimal: Self.bracketBytes + Base64.length(key.count) + valueLength)
+        queue.append(decimal: Self.bracketBytes + Self.base64Length(key.count) + valueLength)
         queue.append(text: "\r\n\r\n{\"key\":\"")
-        Base64.append(key, to: &queue)
+        Self.append(base64: key, to: &queue)
         if request == .set {
             queue.append(text: Self.valueField)
-            Base64.append(value, to: &queue)
+            Self.append(base64: value, to: &queue)
         }
         queue.append(text: "\"}")
+    }
+
+    static func base64Length(_ count: Int) -> Int { (count + 2) / 3 * 4 }
+
+    private static func append(base64 bytes: UnsafeBufferPointer<UInt8>, to queue: inout ByteQueue) {
+        Data(buffer: bytes).base64EncodedData().withUnsafeBytes { queue.append($0.assumingMemoryBound(to: UInt8.self)) }
     }
 
     private static let valueField: StaticString = "\",\"value\":\""
