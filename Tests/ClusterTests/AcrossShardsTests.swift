@@ -7,7 +7,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             guard cluster.waitUntilServing() else { return }
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 20)
             func last(of lines: [[String]]) throws -> Reply? {
                 try client.send(lines)
                 return try lines.map { _ in try client.reply() }.last
@@ -33,7 +33,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             guard cluster.waitUntilServing() else { return }
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             cluster.expect(Deadline(30).wait { (try? client.ask(["MSET", "a", "0", "b", "0"]))?.text == "OK" }, "MSET is refused")
             _ = try client.ask(["SADD", "a-set"] + (0..<300).map { "\(2 * $0)" })
             _ = try client.ask(["SADD", "b-set"] + (0..<600).map { "\(3 * $0)" })
@@ -52,7 +52,7 @@ extension ClusterTests {
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             let keys = (0..<80).map { "b\($0)" }
             for key in keys { cluster.insist("SETRANGE", key, "899999", "x") }
             let script = "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + redis.call('STRLEN', key) end return sum"
@@ -65,7 +65,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             let script = """
                 for i = 1, 100 do redis.call('SET', 'a' .. i, 1, 'EX', 1000) end
                 return redis.call('PEXPIRETIME', 'a100') - redis.call('PEXPIRETIME', 'a1')
@@ -79,7 +79,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             // No entry has room for a copy.
             for field in 0..<70 { cluster.insist("HSET", "b-hash", "\(field)", String(repeating: "v", count: 1_000_000)) }
             let script = "redis.call('HSET', KEYS[2], 'new', 1) redis.call('SELECT', 1) return redis.call('FLUSHDB')"
@@ -92,8 +92,8 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 20)
-            var listener = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            let listener = try RESPClient(cluster.nodes[0].client, seconds: 20)
             _ = try client.ask(["CONFIG", "SET", "notify-keyspace-events", "KA"])
             _ = try listener.ask(["SUBSCRIBE", "__keyspace@0__:b-jobs"])
             _ = try client.ask(["RPUSH", "a-jobs", "1", "2"])
@@ -110,7 +110,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 180)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 180)
             let lengths = Array(900_000..<900_024)
             for length in lengths { _ = try client.ask(["ZADD", "b-jobs", "0", String(repeating: "v", count: length)]) }
             try client.send(lengths.map { _ in ["ZMPOP", "2", "a-jobs", "b-jobs", "MIN"] })
@@ -124,7 +124,7 @@ extension ClusterTests {
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             // This connection's coordinator has heard from both shards.
             cluster.expect(Deadline(30).wait { (try? client.ask(["MGET", "a", "b"]))?.items.count == 2 }, "MGET is refused")
             cluster.kill([cluster.nodes[1]])
@@ -139,7 +139,7 @@ extension ClusterTests {
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2", "bc", "3", "another", "4")
             cluster.insist("MOVE", "another", "1")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             let lines = "MULTI,SET ad 1,DEL bc,INCR b,FLUSHDB,INCR a,DBSIZE,KEYS *,EXEC,KEYS *,SELECT 1,GET another".split(separator: ",")
             try client.send(lines.map { $0.split(separator: " ").map(String.init) })
             let replies = try lines.map { _ in try client.reply() }
@@ -159,8 +159,8 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             guard cluster.waitUntilServing() else { return }
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 20)
-            var listener = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 20)
+            let listener = try RESPClient(cluster.nodes[0].client, seconds: 20)
             cluster.expect(Deadline(30).wait { (try? client.ask(["MSET", "a", "0", "b", "0"]))?.text == "OK" }, "MSET is refused")
             _ = try client.ask(["CONFIG", "SET", "notify-keyspace-events", "EA"])
             _ = try listener.ask(["SUBSCRIBE", "__keyevent@0__:rename_to"])

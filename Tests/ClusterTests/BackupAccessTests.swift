@@ -35,7 +35,7 @@ extension ClusterTests {
                 cluster.expect(try !restore(name).contains("OPEN"), "\(name) is called open")
                 try cluster.start(node)
                 let serves = Deadline(30).wait {
-                    (try? ClientConnection(node.client, seconds: 10).lastReplies([[["AUTH", "secret"], ["GET", "kept"]]]))?.first?.text
+                    (try? RESPClient(node.client, seconds: 10).lastReplies([[["AUTH", "secret"], ["GET", "kept"]]]))?.first?.text
                         == "1"
                 }
                 cluster.expect(serves, "\(name) does not take the password")

@@ -7,7 +7,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             _ = try client.ask(["SADD", "b-set"] + (0..<200).map { "\($0)" })
             let script = """
                 local cursor, count = 0, 0
@@ -30,8 +30,8 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 60)
-            var listener = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+            let listener = try RESPClient(cluster.nodes[0].client, seconds: 60)
             _ = try client.ask(["CONFIG", "SET", "notify-keyspace-events", "KA"])
             _ = try listener.ask(["PSUBSCRIBE", "__keyspace@0__:b-*"])
             _ = try client.ask(["SADD", "a-draft"] + (0..<500).map { "\($0)" })
@@ -46,8 +46,8 @@ extension ClusterTests {
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 30)
-            var listener = try RESPClient(cluster.nodes[0].client, seconds: 30)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 30)
+            let listener = try RESPClient(cluster.nodes[0].client, seconds: 30)
             guard case .integer(let id) = try listener.ask(["CLIENT", "ID"]) else { return cluster.expect(false, "no ID") }
             _ = try listener.ask(["SUBSCRIBE", "__redis__:invalidate"])
             _ = try client.ask(["CLIENT", "TRACKING", "ON", "REDIRECT", "\(id)", "BCAST", "PREFIX", "b-"])

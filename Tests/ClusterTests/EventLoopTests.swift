@@ -10,8 +10,8 @@ extension ClusterTests {
             try cluster.startAll()
             guard cluster.waitUntilServing(seconds: 30) else { return }
             let node = cluster.nodes[0]
-            var first = try RESPClient(node.client, seconds: 10)
-            var second = try RESPClient(node.client, seconds: 10)
+            let first = try RESPClient(node.client, seconds: 10)
+            let second = try RESPClient(node.client, seconds: 10)
             func expect(_ reply: Reply, _ texts: String...) {
                 cluster.expect(reply == .array(texts.map { .bulk(Array($0.utf8)) }), "\(reply) instead of \(texts)")
             }

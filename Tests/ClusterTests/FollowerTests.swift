@@ -72,7 +72,7 @@ extension ClusterTests {
             cluster.kill(cluster.nodes)
             try cluster.startAll()
             cluster.insist("SET", "key", "value")
-            let connection = try ClientConnection(cluster.nodes[0].client, seconds: 60)
+            let connection = try RESPClient(cluster.nodes[0].client, seconds: 60)
             let isCompacted = try Deadline(90).wait {
                 let status = try connection.lastReplies([Array(repeating: ["SET", "key", "value"], count: 1000) + [["DECREE", "STATUS"]]])
                 return status[0].text?.contains(/"compactedUpTo"\s*:\s*\d{4}/) == true

@@ -57,8 +57,7 @@ extension ClusterTests {
 
             let place = ["--node", "dc1", "--data", data]
             let serve = ["serve", "--config", cluster.firstFile] + place
-            let second = try ChildProcess([DecreeExecutable.path] + serve, standardError: cluster.log(of: first))
-            defer { _ = second.killAndWait() }
+            let second = try cluster.start(first, with: [DecreeExecutable.path] + serve)
             cluster.insist("SET", "a", "astray")
             for node in cluster.nodes.dropFirst() { try cluster.start(node) }
             guard second.wait(seconds: 30) == .exited(78) else { return cluster.fail("dc1 goes on: \(cluster.lastLines(first))") }
@@ -68,8 +67,7 @@ extension ClusterTests {
             try files.moveItem(atPath: data, toPath: data + ".kept")
             let other = "\(cluster.nodes[1].client)"
             cluster.insist("GET", "a", at: 1)
-            let joined = try ChildProcess([DecreeExecutable.path, "serve", "--join", other] + place, standardError: cluster.log(of: first))
-            defer { _ = joined.killAndWait() }
+            try cluster.start(first, with: [DecreeExecutable.path, "serve", "--join", other] + place)
             cluster.expect(Deadline(30).wait { cluster.status(first) != nil }, "dc1 does not answer")
             try cluster.succeed("replace", "--endpoint", other, "--node", "dc1")
             cluster.expect(cluster.insist("GET", "a").text == "grown", "dc1 is not back in its cluster")

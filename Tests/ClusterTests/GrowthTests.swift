@@ -41,13 +41,11 @@ extension ClusterTests {
             for node in cluster.nodes.dropLast() { try cluster.start(node) }
             let (first, last) = (cluster.nodes[0], cluster.nodes[3])
             cluster.expect(Deadline(30).wait { (try? RESPClient.ask(first.client, ["PING"])) != nil }, "the first node does not answer")
-            func join() throws -> ChildProcess {
-                try ChildProcess(
-                    [DecreeExecutable.path, "serve", "--join", "\(first.client)", "--node", last.name, "--data", cluster.data(of: last)],
-                    standardError: cluster.log(of: last))
-            }
+            let join: [String] = [
+                DecreeExecutable.path, "serve", "--join", "\(first.client)", "--node", last.name, "--data", cluster.data(of: last),
+            ]
             for _ in 0..<2 {
-                let joined = try join()
+                let joined = try cluster.start(last, with: join)
                 let isServed = Deadline(60).wait { (try? RESPClient.ask(last.client, ["SET", "key", "value"])) == .ok }
                 cluster.expect(isServed, "the node that has joined does not serve:\n\(cluster.lastLines(last))")
                 joined.signal(SIGTERM)
@@ -99,7 +97,7 @@ extension ClusterTests {
             try cluster.startAll()
             guard cluster.waitUntilServing(seconds: 60) else { return }
             let first = cluster.nodes[0]
-            var client = try RESPClient(first.client, seconds: 10)
+            let client = try RESPClient(first.client, seconds: 10)
             let value = String(repeating: "v", count: 5_000)
             for number in 0..<2_000 { _ = try client.ask(["SET", "a:\(number)", value + "\(number)"]) }
             for number in 0..<1_000 { _ = try client.ask(["ZADD", "a:ranking", "\(number)", "player \(number)"]) }
@@ -121,7 +119,7 @@ extension ClusterTests {
                 let found = try RESPClient.ask(cluster.nodes[2].client, ["GET", key]).text.flatMap { Int($0) } ?? 0
                 cluster.expect(count > 0 && found >= count, "\(count) increments of \(key) were acknowledged, and it is at \(found)")
             }
-            var reader = try RESPClient(cluster.nodes[1].client, seconds: 10)
+            let reader = try RESPClient(cluster.nodes[1].client, seconds: 10)
             for number in 0..<2_000 {
                 let found = try reader.ask(["GET", "a:\(number)"]).text
                 cluster.expect(found == value + "\(number)", "a:\(number) is \(found?.suffix(8) ?? "gone")")
@@ -139,7 +137,7 @@ extension Cluster {
 
     /// A node tells its clients of changes, whether it has a replica or not.
     func expectNews(of key: String, at node: Node, from writer: Node) throws {
-        var listener = try RESPClient(node.client, seconds: 5)
+        let listener = try RESPClient(node.client, seconds: 5)
         expect(try listener.ask(["CONFIG", "SET", "notify-keyspace-events", "KEA"]) == .ok, "the events can't be turned on")
         _ = try listener.ask(["SUBSCRIBE", "__keyspace@0__:\(key)"])
         let hasCome = Deadline(20).wait {

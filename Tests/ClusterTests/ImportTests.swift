@@ -21,7 +21,7 @@ private struct Move: Sendable {
     var url: String { "redis://\(redis.address)" }
 
     func send(_ commands: [[String]]) throws {
-        var client = try RESPClient(redis.address, seconds: 30)
+        let client = try RESPClient(redis.address, seconds: 30)
         try client.send(commands)
         for command in commands { if case .error(let text) = try client.reply() { cluster.fail("\(command.prefix(2)): \(text)") } }
     }
@@ -80,11 +80,11 @@ extension ClusterTests {
             }
             let log = cluster.directory + "/import.log"
             for _ in 0..<5 {
-                let follower = try ChildProcess(move.arguments(move.url), standardError: log, standardOutput: log)
+                let follower = try ChildProcess(move.arguments(move.url), standardError: log)
                 waitForProgress()
                 follower.killAndWait()
             }
-            let follower = try ChildProcess(move.arguments(move.url), standardError: log, standardOutput: log)
+            let follower = try ChildProcess(move.arguments(move.url), standardError: log)
             defer { follower.killAndWait() }
             waitForProgress()
             cluster.kill([cluster.nodes[0]])
@@ -128,7 +128,7 @@ extension ClusterTests {
             func write(_ words: String...) throws { try move.send([["SELECT", "3"], words, ["WAIT", "1", "0"]]) }
             func follow() throws -> ChildProcess {
                 unlink(log)
-                let follower = try ChildProcess(move.arguments(source, ["--skip-unsupported"]), standardError: log, standardOutput: log)
+                let follower = try ChildProcess(move.arguments(source, ["--skip-unsupported"]), standardError: log)
                 cluster.expect(
                     Deadline(60).wait { (try? String(contentsOfFile: log, encoding: .utf8))?.contains("follows") == true }, "no copy")
                 return follower

@@ -43,8 +43,8 @@ extension ClusterTests {
                 let rows = "\"settings\" : \"cluster \(name)\", \"settings/\(name)\" : \"\(value)\""
                 return ["DECREE", "MAP", "SET", "1", map.replacing("\"settings\" : \"cluster\"", with: rows)]
             }
-            var one = try RESPClient(cluster.nodes[0].client, seconds: 30)
-            var other = try RESPClient(cluster.nodes[1].client, seconds: 30)
+            let one = try RESPClient(cluster.nodes[0].client, seconds: 30)
+            let other = try RESPClient(cluster.nodes[1].client, seconds: 30)
             cluster.expect("\(try one.ask(set("users-file", "other")))".contains("no map may have"), "users have come into the map")
             try one.send([set("staleness", "7s")])
             try other.send([set("staleness", "8s")])
@@ -62,12 +62,12 @@ extension ClusterTests {
         try await withCluster { cluster in
             var next = try cluster.startWithMap().replacing(Self.whole, with: Self.halves)
             let node = cluster.nodes[1]
-            var client = try RESPClient(node.client, seconds: 30)
-            var listener = try RESPClient(node.client, seconds: 30)
-            var waiter = try RESPClient(node.client, seconds: 30)
+            let client = try RESPClient(node.client, seconds: 30)
+            let listener = try RESPClient(node.client, seconds: 30)
+            let waiter = try RESPClient(node.client, seconds: 30)
             let script = try client.ask(["SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])"]).text ?? ""
             for words in [["SET", "az", "1"], ["WATCH", "az:lock", "az"], ["MULTI"], ["INCR", "az"]] { _ = try client.ask(words) }
-            var loser = try RESPClient(node.client, seconds: 30)
+            let loser = try RESPClient(node.client, seconds: 30)
             for words in [["WATCH", "az"], ["MULTI"], ["SET", "az", "lost"]] { _ = try loser.ask(words) }
             _ = try listener.ask(["SUBSCRIBE", "news"])
             try waiter.send([["BLPOP", "az:jobs", "0"]])
@@ -101,8 +101,8 @@ extension ClusterTests {
             let (node, ports) = (cluster.nodes[0], FreePorts.pick(2))
             let next = try cluster.startWithMap().replacing(Self.whole, with: Self.halves).replacing(
                 "shards:", with: "  dc4: { datacenter: D, peer: 127.0.0.1:\(ports[0]), client: 127.0.0.1:\(ports[1]) }\nshards:")
-            var editor = try RESPClient(node.client, seconds: 30)
-            var joiner = try RESPClient(node.client, seconds: 30)
+            let editor = try RESPClient(node.client, seconds: 30)
+            let joiner = try RESPClient(node.client, seconds: 30)
             try editor.send([["DECREE", "CONFIG", next]])
             _ = Deadline(30).wait(pollMilliseconds: 0) { (try? joiner.ask(["DECREE", "STATUS"]))?.text?.contains("\"dc4\"") == true }
             cluster.expect(try joiner.ask(["DECREE", "CONFIG"]).text?.contains("dc4:") == true, "the file does not name the node")
@@ -142,7 +142,7 @@ extension ClusterTests {
     @Test(.timeLimit(.minutes(3))) func balanceNamesTheMiddleOfAShard() async throws {
         try await withCluster(try Cluster(settings: "family-delimiter: \":\"")) { cluster in
             let former = try cluster.startWithMap()
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 30)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 30)
             let value = String(repeating: "v", count: 2_000)
             // The list is as large as six families, so half of the bytes lie before the ninth.
             for number in 0..<100 { _ = try client.ask(["SET", "a\(number / 10)x:\(number)", value]) }

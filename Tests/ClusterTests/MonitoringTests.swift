@@ -143,8 +143,7 @@ extension ClusterTests {
             try await withCluster { cluster in
                 let node = cluster.nodes[0]
                 let options = ["--log-format", "json", "--log-level", "notice"]
-                let process = try ChildProcess(cluster.command(node) + options, standardError: cluster.log(of: node))
-                defer { process.killAndWait() }
+                let process = try cluster.start(node, with: cluster.command(node) + options)
                 let waits = Deadline(30).wait { cluster.logText(of: node).contains("the group waits to be born") }
                 cluster.expect(waits, "it does not say what it waits for:\n\(cluster.lastLines(node))")
                 process.signal(SIGTERM)

@@ -14,7 +14,7 @@ extension ClusterTests {
                 return fields.count > 5 ? "\(fields[3]):\(fields[5])" : nil
             }
             cluster.expect(Deadline(30).wait { named(by: own) == "\(own.client)" }, "a healthy node names another one")
-            var client = try RESPClient(own.client, seconds: 30)
+            let client = try RESPClient(own.client, seconds: 30)
             cluster.expect(try client.ask(["SET", "a", "1"]) == .ok, "the write failed")
             for node in others { cluster.pause(node) }
             let blocked = try? client.ask(["BLPOP", "a:list", "0"])
@@ -52,9 +52,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             let port = FreePorts.pick(20).first { $0 < 55_000 } ?? 0
             let (data, address) = (cluster.directory + "/single", SocketAddress(host: "127.0.0.1", port: port))
-            let log = cluster.directory + "/single.log"
-            var processes = [try ChildProcess([DecreeExecutable.path, "serve", "--data", data, "--port", "\(port)"], standardError: log)]
-            defer { for process in processes { process.killAndWait() } }
+            try cluster.start(cluster.nodes[0], with: [DecreeExecutable.path, "serve", "--data", data, "--port", "\(port)"])
             cluster.expect(Deadline(60).wait { (try? RESPClient.ask(address, ["SET", "any key", "kept"])) == .ok }, "it does not serve")
 
             let (added, file) = (cluster.nodes.dropFirst(), cluster.directory + "/grown.yaml")
@@ -63,12 +61,12 @@ extension ClusterTests {
                 .write(toFile: file, atomically: true, encoding: .utf8)
             for node in added {
                 let options = ["--config", file, "--node", node.name, "--data", cluster.data(of: node)]
-                processes.append(try ChildProcess([DecreeExecutable.path, "serve"] + options, standardError: cluster.log(of: node)))
+                try cluster.start(node, with: [DecreeExecutable.path, "serve"] + options)
                 cluster.expect(Deadline(60).wait { (try? RESPClient.ask(node.client, ["PING"])) != nil }, "\(node.name) does not start")
             }
             let (ending, output) = try Program.run([DecreeExecutable.path, "apply", "--config", file], seconds: 120)
             cluster.expect(ending == .exited(0), output)
-            processes[0].killAndWait()
+            cluster.kill([cluster.nodes[0]])
             let isKept = Deadline(60).wait { (try? RESPClient.ask(cluster.nodes[2].client, ["GET", "any key"]))?.text == "kept" }
             cluster.expect(isKept, "the new nodes do not serve without the first")
         }

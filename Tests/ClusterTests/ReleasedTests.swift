@@ -67,7 +67,7 @@ extension ClusterTests {
                 // Some fields appear only after a snapshot was made and a table hash was due.
                 let backup = ["backup", "--endpoint", "\(node.client)", "--out", cluster.directory + "/backup"]
                 cluster.expect(try Program.run([DecreeExecutable.path] + backup).ending == .exited(0), "the backup fails")
-                var client = try RESPClient(node.client, seconds: 10)
+                let client = try RESPClient(node.client, seconds: 10)
                 for number in 0..<1100 { _ = try client.ask(["SET", "a:\(number % 10)", "x"]) }
                 let status = try Program.run([DecreeExecutable.path, "status", "--json", "--endpoint", "\(node.client)"]).output
                 let now = try Self.fields(status)
@@ -132,7 +132,7 @@ extension ClusterTests {
             guard released != .first else { return try expectKeys(try released.expected(), cluster) }
             let answers = try released.answers()
             for node in cluster.nodes {
-                var client = try RESPClient(node.client, seconds: 20)
+                let client = try RESPClient(node.client, seconds: 20)
                 for answer in answers {
                     _ = try client.ask(["SELECT", "\(answer.database)"])
                     let reply = try client.ask(bytes: answer.words)
@@ -146,7 +146,7 @@ extension ClusterTests {
         /// Every key has its value at every node. The only other keys are those that the harness writes.
         private static func expectKeys(_ expected: [String: String], _ cluster: Cluster) throws {
             for node in cluster.nodes {
-                var client = try RESPClient(node.client, seconds: 10)
+                let client = try RESPClient(node.client, seconds: 10)
                 for shard in ["a", "b"] {
                     let keys = expected.keys.filter { $0.hasPrefix(shard) }.sorted()
                     for start in stride(from: 0, to: keys.count, by: 200) {

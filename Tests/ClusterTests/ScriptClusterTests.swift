@@ -9,7 +9,7 @@ extension ClusterTests {
             try cluster.startAll()
             guard cluster.waitUntilServing() else { return }
             let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
-            var client = try RESPClient(cluster.nodes[0].client, seconds: 10)
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 10)
             try client.send([["SCRIPT", "LOAD", "return 1"], ["EVALSHA", hash, "1", "a"]])
             cluster.expect(try client.reply().text == hash, "the script has another hash")
             cluster.expect(try client.reply() == .integer(1), "EVALSHA has overtaken SCRIPT LOAD")

@@ -9,8 +9,7 @@ extension ClusterTests {
             let name = kind == "path" ? cluster.directory + "/notify" : "@decree-\(UUID().uuidString)"
             let (node, manager) = (cluster.nodes[0], try NotifySocket(name: name))
             let command = ["env", "NOTIFY_SOCKET=\(name)"] + cluster.command(node)
-            let process = try ChildProcess(command, standardError: cluster.log(of: node))
-            defer { process.killAndWait() }
+            let process = try cluster.start(node, with: command)
 
             let start = manager.lines(through: "READY=1")
             cluster.expect(start.first == "STATUS=opens its files in \(cluster.data(of: node))", "it begins with \(start)")
@@ -32,8 +31,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             let command = ["env", "NOTIFY_SOCKET=\(cluster.directory)/nobody"] + cluster.command(node)
-            let process = try ChildProcess(command, standardError: cluster.log(of: node))
-            defer { process.killAndWait() }
+            try cluster.start(node, with: command)
             cluster.expect(Deadline(30).wait { cluster.status(node) != nil }, "it does not serve")
             cluster.expect(Deadline(30).wait { cluster.logText(of: node).contains("NOTIFY_SOCKET") }, "it does not say that nobody listens")
         }

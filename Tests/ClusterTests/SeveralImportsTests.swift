@@ -62,7 +62,7 @@ private struct TwoSources: Sendable {
 
     func follow(_ index: Int) throws -> ChildProcess {
         let log = folder(index) + ".log"
-        let process = try ChildProcess(arguments(index) + ["--merge"], standardError: log, standardOutput: log)
+        let process = try ChildProcess(arguments(index) + ["--merge"], standardError: log)
         wait("no copy") { try String(contentsOfFile: log, encoding: .utf8).contains("follows") }
         return process
     }
@@ -166,7 +166,7 @@ extension ClusterTests {
             defer { sources.stop() }
             let follower = try sources.follow(0)
             defer { follower.killAndWait() }
-            var client = try RESPClient(sources.servers[0].address, seconds: 30)
+            let client = try RESPClient(sources.servers[0].address, seconds: 30)
             try client.send([["SET", "a:key", "1"]])
             sources.wait("the import stands still") { try sources.ask("GET", "a:key").text == "1" }
             try client.send([["WAIT", "1", "1000"]])

@@ -55,8 +55,7 @@ extension ClusterTests {
             let (node, others) = (cluster.nodes[0], Array(cluster.nodes.dropFirst()))
             for other in others { try cluster.start(other) }
             let command = ["sh", "-c", "ulimit -Sn 64; ulimit -Hn 400; exec \"$0\" \"$@\""] + cluster.command(node)
-            let process = try ChildProcess(command, standardError: cluster.log(of: node))
-            defer { process.killAndWait() }
+            let process = try cluster.start(node, with: command)
             guard cluster.waitUntilServing(others, seconds: 60) else { return }
             let words = ["CONFIG", "GET", "maxclients"]
             guard case .array(let items) = try RESPClient.ask(node.client, words), let most = items.last?.text.flatMap({ Int($0) }) else {
@@ -64,8 +63,8 @@ extension ClusterTests {
             }
             cluster.expect(most >= 100 && most < 400, "maxclients is \(most)")
 
-            let clients = try (0..<most).map { _ in try Connection(node.client) }
-            let refusals = try (0..<(500 - most)).map { _ in try Connection(node.client).answer(to: "") }
+            let clients = try (0..<most).map { _ in try BlockingSocket(node.client, seconds: 30) }
+            let refusals = try (0..<(500 - most)).map { _ in try BlockingSocket(node.client, seconds: 30).answer(to: "") }
             cluster.expect(Set(refusals) == ["-ERR max number of clients reached\r\n"], "the others are told \(Set(refusals))")
             cluster.expect(clients.allSatisfy { $0.answer(to: "PING\r\n") == "+PONG\r\n" }, "one of those that came first is not served")
             // A returning peer can still connect, and a backup can open files.
@@ -86,10 +85,10 @@ extension ClusterTests {
             guard Deadline(30).wait(until: { cluster.status(node) != nil }), let process = cluster.process(node) else {
                 return cluster.fail("it does not serve")
             }
-            let first = try Connection(node.client)
+            let first = try BlockingSocket(node.client, seconds: 30)
             cluster.expect(first.answer(to: "PING\r\n") == "+PONG\r\n", "not served")
             try limitOpenFiles(of: process, to: 0)
-            let second = try Connection(node.client)
+            let second = try BlockingSocket(node.client, seconds: 30)
             let isSaid = Deadline(30).wait { cluster.logText(of: node).contains("can't be accepted: Too many open files") }
             cluster.expect(isSaid, "no line says so:\n\(cluster.lastLines(node))")
             cluster.expect(first.answer(to: "PING\r\n") == "+PONG\r\n", "who is connected is not served any more")
@@ -104,28 +103,11 @@ extension ClusterTests {
     }
 }
 
-/// A client that reads once after each text that it sends.
-private final class Connection {
-    private let descriptor: Int32
-
-    init(_ address: SocketAddress) throws {
-        descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        var limit = timeval(tv_sec: 30, tv_usec: 0)
-        setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-        guard address.with({ connect(descriptor, $0, $1) }) == 0 else {
-            throw HarnessFailure(description: "no connection: \(String(cString: strerror(errno)))")
-        }
-    }
-
-    deinit {
-        close(descriptor)
-    }
-
-    func answer(to text: String) -> String {
-        _ = text.utf8.isEmpty ? 0 : send(descriptor, text, text.utf8.count, Int32(MSG_NOSIGNAL))
-        var bytes = [UInt8](repeating: 0, count: 256)
-        let count = recv(descriptor, &bytes, bytes.count, 0)
-        return String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
+extension BlockingSocket {
+    /// Sends the text and reads once. Returns an empty string after a failure.
+    fileprivate func answer(to text: String) -> String {
+        try? send(Array(text.utf8))
+        return String(decoding: (try? receive()) ?? [], as: UTF8.self)
     }
 }
 

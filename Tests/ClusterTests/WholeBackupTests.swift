@@ -31,7 +31,7 @@ extension ClusterTests {
 
             func expectSaved(_ step: String) throws {
                 let keys = saved.keys.sorted()
-                var client = try RESPClient(cluster.nodes[1].client, seconds: 20)
+                let client = try RESPClient(cluster.nodes[1].client, seconds: 20)
                 var values: [Int?] = []
                 _ = Deadline(30).wait {
                     values = ((try? client.ask(["MGET"] + keys))?.items ?? []).map { $0.text.flatMap { Int($0) } }

@@ -24,7 +24,7 @@ extension ClusterTests {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "first", "1")
-            let connection = try ClientConnection(cluster.nodes[0].client, seconds: 100)
+            let connection = try RESPClient(cluster.nodes[0].client, seconds: 100)
             let writes = (0..<15).map { round in ["MSET"] + (0..<2000).flatMap { ["k\(round):\($0)", "v"] } }
             _ = try connection.lastReplies([writes, [["SELECT", "1"], ["SET", "other", "1"], ["SELECT", "0"]]])
             try connection.send([["FLUSHDB"]])

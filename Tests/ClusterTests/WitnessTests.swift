@@ -62,7 +62,7 @@ extension Cluster {
     /// The node has no keys, and its clients read them all the same.
     fileprivate func expectWitness(_ node: Node) throws {
         guard waitUntilServing([node], seconds: 60) else { return }
-        var client = try RESPClient(node.client, seconds: 10)
+        let client = try RESPClient(node.client, seconds: 10)
         _ = try client.ask(["READONLY"])
         expect(try client.ask(["GET", "kept"]).text == "value", "\(node.name) does not find the value")
         expect(try client.ask(["SET", "brief", "1", "PX", "100"]) == .ok, "the witness's clock does not count for the group's time")

@@ -40,7 +40,7 @@ package enum ReplyLine {
 /// Parses replies in RESP2 from bytes as they arrive.
 package struct ReplyReader {
     private static let depthMax: Int = 8
-    package let bulkBytesMax: Int
+    let bulkBytesMax: Int
 
     private var bytes: [UInt8] = []
     private var position: Int = 0
@@ -48,7 +48,7 @@ package struct ReplyReader {
     package init(bulkBytesMax: Int = 16 << 20) { self.bulkBytesMax = bulkBytesMax }
 
     /// How many bytes have come and belong to no complete reply yet.
-    package var waitingBytes: Int { bytes.count - position }
+    var waitingBytes: Int { bytes.count - position }
 
     package mutating func append(_ more: UnsafeRawBufferPointer) {
         if position == bytes.count {
@@ -64,6 +64,14 @@ package struct ReplyReader {
         let reply = try bytes.span.withUnsafeBytes { (bytes) throws(MalformedReply) in try self.reply(in: bytes, at: &end, depth: 0) }
         if reply != nil { position = end }
         return reply
+    }
+
+    mutating func next<Answer>(
+        _ parse: (UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (Answer, end: Int)?
+    ) throws(MalformedReply) -> Answer? {
+        guard let (answer, end) = try bytes[position...].withUnsafeBufferPointer(parse) else { return nil }
+        position += end
+        return answer
     }
 
     private func reply(in bytes: UnsafeRawBufferPointer, at position: inout Int, depth: Int) throws(MalformedReply) -> Reply? {

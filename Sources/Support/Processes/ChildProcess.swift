@@ -11,9 +11,9 @@ package final class ChildProcess: Sendable {
     package let identifier: Int32
     private let ending: Mutex<Ending?> = Mutex(nil)
 
-    /// Appends the output to the files. Without `standardOutput`, both streams go to `standardError`.
-    package init(_ arguments: [String], standardError: String, standardOutput: String? = nil) throws {
-        identifier = try Spawning.start(arguments, output: .file(standardOutput ?? standardError), errors: .file(standardError))
+    /// Appends standard output and standard error to one file.
+    package init(_ arguments: [String], standardError: String, input: Int32? = nil) throws {
+        identifier = try Spawning.start(arguments, input: input, output: .file(standardError))
     }
 
     /// How the process ended; nil while it runs.

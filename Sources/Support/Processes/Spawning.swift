@@ -2,36 +2,36 @@ package import Glibc
 
 /// Starts programs.
 package enum Spawning {
-    /// Where a program writes to.
+    /// Where a program writes its standard output and standard error.
     package enum Output {
         /// Appended to a file, which is made if there is none.
         case file(String)
         case descriptor(Int32)
-
-        fileprivate func use(for number: Int32, _ actions: inout posix_spawn_file_actions_t) {
-            switch self {
-            case .file(let path): posix_spawn_file_actions_addopen(&actions, number, path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
-            case .descriptor(let descriptor): posix_spawn_file_actions_adddup2(&actions, descriptor, number)
-            }
-        }
     }
 
     package struct Failure: Error, CustomStringConvertible {
         package let description: String
     }
 
-    /// The new process has no input. Signals do to it what they do by default, whatever this process ignores or blocks. Only SIGHUP stays ignored,
+    /// Signals do to the new process what they do by default, whatever this process ignores or blocks. Only SIGHUP stays ignored,
     /// because `nohup` ignores it on purpose.
     /// - Parameter program: a path, or a name that is looked for in `PATH`; without it, the first word.
-    package static func start(
-        _ words: [String], program: String? = nil, output: Output, errors: Output? = nil
-    ) throws(Failure) -> pid_t {
+    /// - Parameter input: the descriptor of its standard input; without it, it has none. A process with input gets its own process group, so
+    ///   that Ctrl-C reaches only the parent that controls it.
+    package static func start(_ words: [String], program: String? = nil, input: Int32? = nil, output: Output) throws(Failure) -> pid_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
-        output.use(for: STDOUT_FILENO, &actions)
-        (errors ?? .descriptor(STDOUT_FILENO)).use(for: STDERR_FILENO, &actions)
+        if let input {
+            posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
+        } else {
+            posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
+        }
+        switch output {
+        case .file(let path): posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
+        case .descriptor(let descriptor): posix_spawn_file_actions_adddup2(&actions, descriptor, STDOUT_FILENO)
+        }
+        posix_spawn_file_actions_adddup2(&actions, STDOUT_FILENO, STDERR_FILENO)
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
@@ -41,7 +41,8 @@ package enum Spawning {
         sigfillset(&signals)
         sigdelset(&signals, SIGHUP)
         posix_spawnattr_setsigdefault(&attributes, &signals)
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK))
+        let group: Int32 = input == nil ? 0 : POSIX_SPAWN_SETPGROUP
+        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | group))
         var arguments = words.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         var id: pid_t = 0

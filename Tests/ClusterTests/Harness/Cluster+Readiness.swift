@@ -19,7 +19,7 @@ extension Cluster {
     }
 
     private func isServing(_ node: Node) -> Bool {
-        guard var client = try? RESPClient(node.client, seconds: 2) else { return false }
+        guard let client = try? RESPClient(node.client, seconds: 2) else { return false }
         guard (try? client.ask(["PING"])) == .simple("PONG") else { return false }
         return ["a", "b"].allSatisfy { (try? client.ask(["SET", "\($0):ready:\(node.name)", "yes"])) == .ok }
     }

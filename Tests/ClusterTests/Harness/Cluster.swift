@@ -18,7 +18,7 @@ final class Cluster: Sendable {
 
     let directory: String
     let nodes: [Node]
-    private let running: Mutex<[String: ChildProcess]> = Mutex([:])
+    private let servers: LocalCluster<String> = LocalCluster()
     private let findings: Mutex<[Finding]> = Mutex([])
     /// The program that each node runs. Without an entry it is the one that was built together with these tests.
     private let programs: Mutex<[String: String]> = Mutex([:])
@@ -93,7 +93,7 @@ final class Cluster: Sendable {
 
     /// Ends all processes, and removes the directory unless there are failures to examine.
     func close() -> [Finding] {
-        for process in running.withLock({ $0.values.sorted { $0.identifier < $1.identifier } }) { process.killAndWait() }
+        servers.kill(servers.processes.keys)
         let findings = findings.withLock { $0 }
         if findings.isEmpty && ProcessInfo.processInfo.environment["DECREE_KEEP"] == nil {
             try? FileManager.default.removeItem(atPath: directory)
@@ -118,13 +118,11 @@ final class Cluster: Sendable {
     /// Selects the program for the node's next starts. Nil selects the one that was built together with these tests.
     func use(_ program: String?, for node: Node) { programs.withLock { $0[node.name] = program } }
 
-    func start(_ node: Node, with words: [String]? = nil) throws {
-        let process = try ChildProcess(words ?? command(node), standardError: log(of: node))
-        let earlier = running.withLock { running in
-            defer { running[node.name] = process }
-            return running[node.name]
-        }
+    @discardableResult func start(_ node: Node, with words: [String]? = nil) throws -> ChildProcess {
+        let earlier: ChildProcess? = process(node)
+        let started: ChildProcess = try servers.start(node.name, words ?? command(node), log: log(of: node))
         if let earlier, earlier.poll() == nil { fail("\(node.name) was started twice") }
+        return started
     }
 
     func startAll() throws {
@@ -133,10 +131,9 @@ final class Cluster: Sendable {
 
     /// Ends the nodes with `kill -9`. A node that had already ended by itself is a failure.
     func kill(_ nodes: [Node]) {
-        let processes = nodes.compactMap { process($0) }
-        for process in processes { process.signal(SIGKILL) }
-        for (node, process) in zip(nodes, processes) {
-            let ending = process.wait(seconds: 30)
+        servers.kill(nodes.map(\.name))
+        for node in nodes where process(node) != nil {
+            let ending: ChildProcess.Ending? = process(node)?.poll()
             expect(ending == .signaled(SIGKILL), "\(node.name) had ended by itself: \(String(describing: ending))\n\(lastLines(node))")
         }
     }
@@ -150,9 +147,7 @@ final class Cluster: Sendable {
         return process(node)?.wait(seconds: seconds)
     }
 
-    func process(_ node: Node) -> ChildProcess? {
-        running.withLock { $0[node.name] }
-    }
+    func process(_ node: Node) -> ChildProcess? { servers.processes[node.name] }
 
     func lastLines(_ node: Node, _ count: Int = 15) -> String {
         logText(of: node).split(separator: "\n").suffix(count).joined(separator: "\n")

@@ -1,84 +1,40 @@
-import Foundation
 import RESP
 
-/// A blocking connection that sends one request at a time. It must stay on one thread.
-struct RESPClient: ~Copyable {
-    private let descriptor: Int32
-    private var reader = ReplyReader()
+typealias RESPClient = BlockingClient<BlockingSocket>
 
-    enum Failure: Error, Hashable {
-        /// No connection, so nothing was sent.
-        case refused(String)
-        /// The request was sent but not answered. It may have taken effect.
-        case lost(String)
+extension BlockingSocket {
+    convenience init(_ address: SocketAddress, seconds: Double) throws(ClientFailure) {
+        try self.init(address: address.with { Array(UnsafeRawBufferPointer(start: $0, count: Int($1))) }, seconds: seconds)
     }
+}
 
-    /// - Parameter seconds: The limit for connecting, and for each wait for an answer.
-    init(_ address: SocketAddress, seconds: Double) throws(Failure) {
-        descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { throw .refused("no socket") }
-        var limit = timeval(tv_sec: Int(seconds), tv_usec: Int((seconds - seconds.rounded(.down)) * 1_000_000))
-        setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-        setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-        var yes: Int32 = 1
-        setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &yes, socklen_t(MemoryLayout<Int32>.size))
-        let descriptor = descriptor
-        guard address.with({ connect(descriptor, $0, $1) }) == 0 else { throw .refused(String(cString: strerror(errno))) }
-    }
-
-    deinit {
-        close(descriptor)
-    }
-
-    mutating func ask(_ words: [String]) throws(Failure) -> Reply {
-        try send([words])
-        return try reply()
-    }
-
-    /// For words that are not text.
-    mutating func ask(bytes words: [[UInt8]]) throws(Failure) -> Reply {
-        try write(Reply.strings(words).bytes(as: .resp2))
-        return try reply()
-    }
-
-    func send(_ commands: [[String]]) throws(Failure) {
-        try write(commands.flatMap { Reply.request($0) })
-    }
-
-    private func write(_ request: [UInt8]) throws(Failure) {
-        var sent = 0
-        while sent < request.count {
-            let count = request.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress! + sent, $0.count - sent, Int32(MSG_NOSIGNAL)) }
-            guard count > 0 else { throw .lost("sending: \(String(cString: strerror(errno)))") }
-            sent += count
-        }
-    }
-
-    mutating func reply() throws(Failure) -> Reply {
-        while true {
-            do {
-                if let reply = try reader.next() { return reply }
-            } catch {
-                throw .lost("an answer that is not RESP")
-            }
-            try receive()
-        }
-    }
-
-    private mutating func receive() throws(Failure) {
-        let descriptor = descriptor
-        let failure = withUnsafeTemporaryAllocation(byteCount: 65_536, alignment: 1) { buffer -> String? in
-            let count = recv(descriptor, buffer.baseAddress, buffer.count, 0)
-            if count <= 0 { return count == 0 ? "closed by the node" : String(cString: strerror(errno)) }
-            reader.append(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
-            return nil
-        }
-        if let failure { throw .lost(failure) }
+extension RESPClient {
+    convenience init(_ address: SocketAddress, seconds: Double) throws(ClientFailure) {
+        self.init(try BlockingSocket(address, seconds: seconds))
     }
 
     /// Sends one request over a new connection.
-    static func ask(_ address: SocketAddress, _ words: [String], seconds: Double = 5) throws(Failure) -> Reply {
-        var client = try RESPClient(address, seconds: seconds)
-        return try client.ask(words)
+    static func ask(_ address: SocketAddress, _ words: [String], seconds: Double = 5) throws(ClientFailure) -> Reply {
+        try RESPClient(address, seconds: seconds).ask(words)
+    }
+
+    func ask(_ words: [String]) throws(ClientFailure) -> Reply { try ask(bytes: words.map { Array($0.utf8) }) }
+
+    /// For words that are not text.
+    func ask(bytes words: [[UInt8]]) throws(ClientFailure) -> Reply {
+        try stream.send(Reply.strings(words).bytes(as: .resp2))
+        return try reply()
+    }
+
+    /// Leaves the replies unread.
+    func send(_ commands: [[String]]) throws(ClientFailure) { try stream.send(commands.flatMap { Reply.request($0) }) }
+
+    /// Sends all requests as one pipeline. Returns the last reply of each group, which for a transaction is that to `EXEC`.
+    func lastReplies(_ groups: [[[String]]]) throws -> [Reply] {
+        try send(groups.flatMap { $0 })
+        return try groups.map { group in
+            for _ in group.dropLast() { _ = try reply() }
+            return try reply()
+        }
     }
 }

@@ -24,7 +24,7 @@ final class Bank: Sendable {
             let counts = [["INCR", "a:count:\(number)"], ["INCR", "c:count:\(number)"]]
             let lines = [["MULTI"], ["DECRBY", pair[0], amount], ["INCRBY", pair[1], amount]] + counts + [["EXEC"]]
             do {
-                var client = try RESPClient(address, seconds: 20)
+                let client = try RESPClient(address, seconds: 20)
                 try client.send(lines)
                 if try lines.map({ _ in try client.reply() }).last?.items.count == 4 { acknowledged.withLock { $0[number] += 1 } }
             } catch { pause(milliseconds: 10) }

@@ -64,7 +64,7 @@ final class CollectionLoad: Sendable {
 
     /// Each acknowledged job is in all collections once. A job with an unknown outcome is in all or in none.
     func expectNothingLost(_ cluster: Cluster) throws {
-        let connection = try ClientConnection(cluster.nodes[0].client, seconds: 20)
+        let connection = try RESPClient(cluster.nodes[0].client, seconds: 20)
         for prefix in prefixes {
             func numbers(_ words: String...) throws -> [Int] {
                 try connection.ask(words).items.compactMap { ($0.text ?? $0.items.last?.items.last?.text).flatMap { Int($0) } }.sorted()
@@ -87,7 +87,7 @@ final class CollectionLoad: Sendable {
     private func run(_ prefix: String, _ cluster: Cluster, _ random: inout SplitMix64, draw: (inout SplitMix64) -> CommandGroup) {
         var job = 0
         while !isStopping.load(ordering: .relaxed) {
-            guard let connection = try? ClientConnection(cluster.nodes[random.number(below: cluster.nodes.count)].client, seconds: 8) else {
+            guard let connection = try? RESPClient(cluster.nodes[random.number(below: cluster.nodes.count)].client, seconds: 8) else {
                 pause(milliseconds: 20)
                 continue
             }

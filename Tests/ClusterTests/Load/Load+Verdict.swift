@@ -21,7 +21,7 @@ extension Load {
         var records: [Record] = []
         let workload = Workload(client: "final", generator: SplitMix64(seed: 0))
         for (index, node) in cluster.nodes.enumerated() {
-            guard var client = try? RESPClient(node.client, seconds: 10) else { return nil }
+            guard let client = try? RESPClient(node.client, seconds: 10) else { return nil }
             for target in Workload.targets {
                 let request = workload.request(target, .get)
                 let invoked = monotonicNanoseconds()

@@ -63,7 +63,7 @@ final class Load: Sendable {
     private func run(_ first: Workload, _ address: SocketAddress) {
         var workload = first
         while !isStopping.load(ordering: .relaxed) {
-            guard var client = try? RESPClient(address, seconds: Self.answerSeconds) else {
+            guard let client = try? RESPClient(address, seconds: Self.answerSeconds) else {
                 pause(milliseconds: 20)
                 continue
             }
@@ -72,13 +72,13 @@ final class Load: Sendable {
             let process = nextProcess.add(1, ordering: .relaxed).newValue
             var isUsable = true
             while isUsable && !isStopping.load(ordering: .relaxed) {
-                isUsable = ask(workload.next(), &client, &workload, process)
+                isUsable = ask(workload.next(), client, &workload, process)
             }
         }
     }
 
     /// Returns false if the outcome is unknown.
-    private func ask(_ request: Workload.Request, _ client: inout RESPClient, _ workload: inout Workload, _ process: Int) -> Bool {
+    private func ask(_ request: Workload.Request, _ client: RESPClient, _ workload: inout Workload, _ process: Int) -> Bool {
         let invoked = monotonicNanoseconds()
         let answer: Answer
         do {

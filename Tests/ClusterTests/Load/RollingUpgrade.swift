@@ -37,7 +37,7 @@ struct RollingUpgrade {
     init(_ cluster: Cluster, seed: UInt64) throws {
         self.cluster = cluster
         self.seed = seed
-        let connection = try ClientConnection(cluster.nodes[0].client, seconds: 20)
+        let connection = try RESPClient(cluster.nodes[0].client, seconds: 20)
         for number in 0..<Self.ballastCount {
             let reply = try connection.ask(["SET", "a:v:\(number)", Self.ballast])
             cluster.expect(reply == .ok, "a value is refused: \(reply.shown)")
@@ -63,7 +63,7 @@ struct RollingUpgrade {
         }
         try load.expectNothingLost(cluster, "upgrade, seed \(seed)")
         try collections.expectNothingLost(cluster)
-        let connection = try ClientConnection(cluster.nodes[1].client, seconds: 20)
+        let connection = try RESPClient(cluster.nodes[1].client, seconds: 20)
         let lost = try (0..<Self.ballastCount).filter { try connection.ask(["GET", "a:v:\($0)"]).text != Self.ballast }
         cluster.expect(lost.isEmpty, "the split that began under the old release has lost the values \(lost)")
         cluster.expectNoTableHasDiffered()
@@ -154,7 +154,7 @@ struct RollingUpgrade {
 
     /// Writes until all replicas of a shard show their table's hash at one slot that is yet to come.
     private func expectEqualTables(of shards: [String]) throws {
-        let connection = try ClientConnection(cluster.nodes[0].client, seconds: 20)
+        let connection = try RESPClient(cluster.nodes[0].client, seconds: 20)
         for (shard, key) in Self.fillers.sorted(by: { $0.key < $1.key }) where shards.contains(shard) {
             let begun = replicated.compactMap { cluster.status($0)?.shard(shard)?.chosenUpTo }.max() ?? 0
             var hashes: [NodeStatus.TableHash] = []

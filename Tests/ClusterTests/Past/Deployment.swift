@@ -97,7 +97,7 @@ final class Deployment {
     }
 
     func ask(_ node: Int, _ words: String..., seconds: Double = 10) -> Reply? {
-        try? ClientConnection(cluster.nodes[node].client, seconds: seconds).lastReplies([[["AUTH", "default", Journal.password], words]])
+        try? RESPClient(cluster.nodes[node].client, seconds: seconds).lastReplies([[["AUTH", "default", Journal.password], words]])
             .first
     }
 

@@ -132,7 +132,7 @@ struct History {
 
     /// Afterwards no log reaches back to its beginning.
     private func fillLog(at node: Int) throws {
-        let connection = try ClientConnection(deployment.cluster.nodes[node].client, seconds: 60)
+        let connection = try RESPClient(deployment.cluster.nodes[node].client, seconds: 60)
         let writes = layout.serving.map { Array(repeating: ["SET", Health.probes[layout.shards[$0].keys.lowerBound], "1"], count: 2500) }
         _ = try connection.lastReplies([[["AUTH", "default", Journal.password]]] + writes)
     }

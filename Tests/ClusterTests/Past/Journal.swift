@@ -62,8 +62,8 @@ final class Journal: Sendable {
         while !isStopped.load(ordering: .relaxed) {
             // At full speed the clients would take the processors from the tools.
             pause(milliseconds: 60)
-            var connection: ClientConnection?
-            addresses.withLock { connection = $0.randomElement(using: &random).flatMap { try? ClientConnection($0, seconds: 10) } }
+            var connection: RESPClient?
+            addresses.withLock { connection = $0.randomElement(using: &random).flatMap { try? RESPClient($0, seconds: 10) } }
             guard let connection else { continue }
             let isLocal = Bool.random(using: &random)
             let prefixes = (0..<3).map { _ in isLocal ? last.prefix : Layout.prefixes[random.number(below: Layout.prefixes.count)] }
@@ -118,7 +118,7 @@ final class Journal: Sendable {
     }
 
     private static func contents(of address: SocketAddress) throws -> [String: String] {
-        let connection = try ClientConnection(address, seconds: 30)
+        let connection = try RESPClient(address, seconds: 30)
         _ = try connection.ask(["AUTH", "default", password])
         let listed = try connection.ask(["KEYS", "*:*:*"])
         let keys = listed.items.compactMap(\.text)

@@ -149,7 +149,7 @@ final class Rescue {
     }
 
     private func awaitWritesInTables(of node: Int) throws {
-        let connection = try ClientConnection(deployment.cluster.nodes[node].client, seconds: 20)
+        let connection = try RESPClient(deployment.cluster.nodes[node].client, seconds: 20)
         _ = try connection.lastReplies([[["AUTH", "default", Journal.password], ["READONLY"]]])
         // The second round is behind all parts of the transactions that were under way during the first.
         for value in ["\(random.next())", "\(random.next())"] {

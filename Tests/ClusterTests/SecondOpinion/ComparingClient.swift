@@ -22,8 +22,8 @@ final class ComparingClient {
     private let catalog: CommandCatalog
     private let nodes: [SocketAddress]
     private var random: SplitMix64
-    private let redis: ClientConnection
-    private var decree: ClientConnection?
+    private let redis: RESPClient
+    private var decree: RESPClient?
     private var families: [KeyFamily]
     private var family = 0
     private var database = 0
@@ -43,7 +43,7 @@ final class ComparingClient {
         self.catalog = catalog
         self.nodes = nodes
         random = SplitMix64(seed: seed &* 1_000 &+ UInt64(number))
-        self.redis = try ClientConnection(redis, seconds: Self.answerSeconds)
+        self.redis = try RESPClient(redis, seconds: Self.answerSeconds)
         families = Self.letters.map { KeyFamily(prefix: "\($0):", suffix: ":\(number).0") }
     }
 
@@ -165,7 +165,7 @@ final class ComparingClient {
         while decree == nil {
             guard !deadline.isPast else { throw HarnessFailure(description: "no node takes a connection") }
             connectionCount += 1
-            decree = try? ClientConnection(nodes[(number + connectionCount) % nodes.count], seconds: Self.answerSeconds)
+            decree = try? RESPClient(nodes[(number + connectionCount) % nodes.count], seconds: Self.answerSeconds)
             if (try? decree?.ask(["SELECT", "\(database)"])) == .ok { return }
             decree = nil
             pause(milliseconds: 20)

@@ -93,7 +93,7 @@ package struct LoadOutcome: Sendable {
         var sum = CheckedKeys.Verdict()
         guard let checkedKeys else { return sum }
         for endpoint in endpoints {
-            var server = try Server(endpoint, settings.peer, timeout: 15)
+            let server = try Server(endpoint, settings.peer, timeout: 15)
             for key in checkedKeys.bounds.indices where checkedKeys.bounds[key].attempted > 0 {
                 let verdict = checkedKeys.verdict(key, holds: try server.get(settings.keys.text(key)))
                 sum = CheckedKeys.Verdict(lost: sum.lost + verdict.lost, wrong: sum.wrong + verdict.wrong)

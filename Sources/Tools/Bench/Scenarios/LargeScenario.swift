@@ -17,7 +17,7 @@ struct LargeScenario {
             let cluster: Cluster = try testbed.start(driver)
             defer { cluster.kill(cluster.nodes) }
             try cluster.wait("the preferred leader") { driver.leader() == 0 }
-            var server: Server = try Server(driver.endpoints[0], timeout: 900)
+            let server: Server = try Server(driver.endpoints[0], timeout: 900)
             var (rows, dump): (Rows, [UInt8]) = ([], [])
             for step in key.steps {
                 let row: Measurement = try measure(cluster) { () throws -> Int in

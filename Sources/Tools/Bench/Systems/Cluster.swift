@@ -6,7 +6,7 @@ final class Cluster {
     /// A scenario that adds nodes replaces the driver.
     var driver: any SystemDriver
     let directory: String
-    private(set) var processes: [Int: ChildProcess] = [:]
+    private let servers: LocalCluster<Int> = LocalCluster()
 
     /// With this program of util-linux, the kernel kills a server when the benchmark ends for any reason.
     private static let guardian: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
@@ -29,26 +29,24 @@ final class Cluster {
     }
 
     var nodes: Range<Int> { driver.endpoints.indices }
+    var processes: [Int: ChildProcess] { servers.processes }
     var usage: Usage { Usage(processes.values.map(\.identifier)) }
     func data(_ node: Int) -> String { "\(directory)/data\(node + 1)" }
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
     func start(_ node: Int) throws {
-        processes[node] = try ChildProcess(Self.guardian + driver.command(node, directory), standardError: log(node))
+        try servers.start(node, Self.guardian + driver.command(node, directory), log: log(node))
     }
 
     func startAll() throws {
         for node in nodes { try start(node) }
     }
 
-    func kill(_ nodes: some Sequence<Int>) {
-        for node in nodes { processes.removeValue(forKey: node)?.killAndWait() }
-    }
+    func kill(_ nodes: some Sequence<Int>) { servers.remove(Array(nodes)) }
 
     /// Ends a node with SIGTERM. Kills it if it is still running after 15 seconds.
     func stop(_ node: Int) {
-        processes[node]?.signal(SIGTERM)
-        _ = processes[node]?.wait(seconds: 15)
+        servers.stop([node], seconds: 15)
         kill([node])
     }
 
@@ -73,7 +71,7 @@ final class Cluster {
     func waitUntilWritable() throws {
         for endpoint in driver.writableEndpoints {
             try wait("a write through \(endpoint)", seconds: 60) {
-                guard var server = try? Server(endpoint, driver.peer, timeout: 2) else { return false }
+                guard let server = try? Server(endpoint, driver.peer, timeout: 2) else { return false }
                 guard (try? server.set("a-ready", "1")) != nil else { return false }
                 // A replica that has just copied all data acknowledges no sync until it has rewritten its append-only file.
                 if let wait = driver.replicaWait { return (try? server.wait(wait)) != nil }

@@ -93,7 +93,7 @@ struct DecreeDriver: SystemDriver {
 
     /// The answer to a subcommand of `DECREE`; nil after an error.
     func ask(_ subcommand: String, of node: Int) -> Data? {
-        guard var server = try? Server(endpoints[node], timeout: 10), let answer = try? server.ask(["DECREE", subcommand]) else {
+        guard let server = try? Server(endpoints[node], timeout: 10), let answer = try? server.ask(["DECREE", subcommand]) else {
             return nil
         }
         return Data(answer)

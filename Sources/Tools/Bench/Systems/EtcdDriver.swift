@@ -74,7 +74,6 @@ struct EtcdDriver: SystemDriver {
     }
 
     private func post(_ node: Int, _ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {
-        var server = try Server(endpoints[node], .etcd, timeout: 5)
-        return try server.post(path, json)
+        try Server(endpoints[node], .etcd, timeout: 5).post(path, json)
     }
 }

@@ -89,7 +89,7 @@ struct RedisDriver: SystemDriver {
     func leader() -> Int? { position(0).map { _ in 0 } }
 
     func position(_ node: Int) -> UInt64? {
-        guard var server = try? Server(endpoints[node], timeout: 1), let answer = try? server.ask(["INFO", "replication"]) else {
+        guard let server = try? Server(endpoints[node], timeout: 1), let answer = try? server.ask(["INFO", "replication"]) else {
             return nil
         }
         var fields: [Substring: Substring] = [:]

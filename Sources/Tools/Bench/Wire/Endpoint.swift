@@ -35,7 +35,7 @@ package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
 
 struct SocketAddress: Sendable {
     let family: Int32
-    private let bytes: [UInt8]
+    let bytes: [UInt8]
 
     init(_ info: addrinfo) {
         family = info.ai_family

@@ -4,7 +4,7 @@ import Glibc
 enum Socket {
     static var lastError: String { String(cString: strerror(errno)) }
 
-    static func set<Value: BitwiseCopyable>(_ option: Int32, to value: Value, on socket: Int32, level: Int32 = SOL_SOCKET) {
+    private static func set<Value: BitwiseCopyable>(_ option: Int32, to value: Value, on socket: Int32, level: Int32 = SOL_SOCKET) {
         _ = withUnsafeBytes(of: value) { setsockopt(socket, level, option, $0.baseAddress, socklen_t($0.count)) }
     }
 

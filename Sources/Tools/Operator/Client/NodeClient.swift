@@ -48,12 +48,12 @@ package struct NodeAccess: Hashable, Sendable {
     }
 }
 
-/// A blocking connection to a node's client port, or to another server that speaks RESP. Each reply has a timeout and a limit on its size.
+/// A `BlockingClient` with TLS, a login and the operator's error messages. It connects to a node, or to another server that speaks RESP.
 final class NodeClient: Sendable {
     let address: Address
-    private let channel: any Channel
-    private let inbox: Inbox
-    private let reader: Mutex<ReplyReader>
+    /// Sending does not take the client's lock, so it never waits for a reader.
+    private let stream: ChannelStream
+    private let client: Mutex<BlockingClient<ChannelStream>>
     /// Sent before the first request of `ask`.
     private let login: Mutex<[String]?>
     private let passwordHint: String
@@ -65,15 +65,16 @@ final class NodeClient: Sendable {
         passwordHint: String = "Name a user with --user, and the password in DECREE_PASSWORD."
     ) throws(QueryError) {
         let inbox = Inbox()
-        channel = try Self.connected(to: address, access, inbox)
-        (self.address, self.inbox, self.passwordHint) = (address, inbox, passwordHint)
-        reader = Mutex(ReplyReader(bulkBytesMax: replyBytesMax))
+        stream = ChannelStream(channel: try Self.connected(to: address, access, inbox), inbox: inbox)
+        self.address = address
+        self.passwordHint = passwordHint
+        client = Mutex(BlockingClient(stream, replyBytesMax: replyBytesMax))
         // Before version 6, Redis takes no name.
         login = Mutex(access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] })
     }
 
     deinit {
-        channel.close(promise: nil)
+        stream.channel.close(promise: nil)
     }
 
     /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
@@ -99,30 +100,35 @@ final class NodeClient: Sendable {
         throw QueryError(text + (text.hasPrefix("NOAUTH") ? " " + passwordHint : ""), isAnswer: true)
     }
 
-    func send(_ bytes: [UInt8]) { channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) }
+    func send(_ bytes: [UInt8]) { stream.send(bytes) }
 
     /// An error is a reply too.
     func reply(by deadline: DispatchTime) throws(QueryError) -> Reply {
-        try reader.withLock { (reader) throws(QueryError) in
-            while true {
-                do throws(MalformedReply) {
-                    if let reply = try reader.next() { return reply }
-                } catch {
-                    throw QueryError("\(address) answers '\(error.start)': is it a Decree node?")
-                }
-                guard reader.waitingBytes <= reader.bulkBytesMax else { throw QueryError("\(address) sends too much") }
-                guard let bytes = try receive(by: deadline) else { throw QueryError("\(address) does not answer in time", isSilence: true) }
-                bytes.withUnsafeBytes { reader.append($0) }
+        do throws(ClientFailure) {
+            return try client.withLock { (client) throws(ClientFailure) -> Reply in
+                client.stream.deadline = deadline
+                return try client.reply()
             }
+        } catch {
+            throw failure(error)
         }
     }
 
     /// What has come, without looking for replies. Nil if nothing comes in time.
     func receive(by deadline: DispatchTime) throws(QueryError) -> [UInt8]? {
-        switch inbox.take(by: deadline, from: channel) {
-        case .bytes(let bytes): Array(bytes.readableBytesView)
-        case .ended(let reason): throw QueryError("\(address): \(reason)")
-        case nil: nil
+        do throws(ClientFailure) { return try stream.inbox.take(by: deadline, from: stream.channel) } catch {
+            guard error == .timedOut else { throw failure(error) }
+            return nil
+        }
+    }
+
+    private func failure(_ failure: ClientFailure) -> QueryError {
+        switch failure {
+        case .timedOut: QueryError("\(address) does not answer in time", isSilence: true)
+        case .closed: QueryError("\(address): it has closed the connection")
+        case .failed(let reason): QueryError("\(address): \(reason)")
+        case .malformed(let reply): QueryError("\(address) answers '\(reply.start)': is it a Decree node?")
+        case .tooLarge: QueryError("\(address) sends too much")
         }
     }
 
@@ -199,6 +205,15 @@ extension Address {
     }
 }
 
+private struct ChannelStream: BlockingStream, Sendable {
+    let channel: any Channel
+    let inbox: Inbox
+    var deadline: DispatchTime = .now()
+
+    func send(_ bytes: [UInt8]) { channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) }
+    func receive() throws(ClientFailure) -> [UInt8] { try inbox.take(by: deadline, from: channel) }
+}
+
 /// Queues a connection's input for the thread that waits for it. Nothing is read while that thread is far behind.
 private final class Inbox: ChannelDuplexHandler, Sendable {
     typealias InboundIn = ByteBuffer
@@ -206,20 +221,16 @@ private final class Inbox: ChannelDuplexHandler, Sendable {
 
     private static let eventsMax: Int = 256
 
-    enum Event: Sendable {
-        case bytes(ByteBuffer)
-        case ended(String)
-    }
+    private typealias Event = Result<ByteBuffer, ClientFailure>
 
     private let events = Mutex<[Event]>([])
     private let count = DispatchSemaphore(value: 0)
 
-    /// Nil if nothing comes in time.
-    func take(by deadline: DispatchTime, from channel: any Channel) -> Event? {
-        guard count.wait(timeout: deadline) == .success else { return nil }
-        let (event, count): (Event?, Int) = events.withLock { ($0.isEmpty ? nil : $0.removeFirst(), $0.count) }
+    func take(by deadline: DispatchTime, from channel: any Channel) throws(ClientFailure) -> [UInt8] {
+        guard count.wait(timeout: deadline) == .success else { throw .timedOut }
+        let (event, count): (Event, Int) = events.withLock { ($0.removeFirst(), $0.count) }
         if count == Self.eventsMax / 2 { channel.read() }
-        return event
+        return Array(try event.get().readableBytesView)
     }
 
     func read(context: ChannelHandlerContext) { if events.withLock({ $0.count }) < Self.eventsMax { context.read() } }
@@ -229,12 +240,12 @@ private final class Inbox: ChannelDuplexHandler, Sendable {
         count.signal()
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) { add(.bytes(unwrapInboundIn(data))) }
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { add(.success(unwrapInboundIn(data))) }
 
-    func channelInactive(context: ChannelHandlerContext) { add(.ended("it has closed the connection")) }
+    func channelInactive(context: ChannelHandlerContext) { add(.failure(.closed)) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        add(.ended(NodeClient.reason(error)))
+        add(.failure(.failed(NodeClient.reason(error))))
         context.close(promise: nil)
     }
 }

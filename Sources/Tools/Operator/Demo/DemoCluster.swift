@@ -1,5 +1,6 @@
 package import ClusterFile
 import Foundation
+import Processes
 import Sharding
 
 /// Starts three nodes on this machine, and watches them until Ctrl-C.
@@ -9,20 +10,26 @@ package enum DemoCluster {
     package static func run(directory: String, firstPort: Int) async throws(ExitFailure) {
         let layout = try DemoLayout(directory: directory, port: firstPort)
         let events = DemoEvents()
-        var nodes = layout.cluster.nodes.map { DemoNode(description: $0, layout: layout, events: events.sink) }
-        for index in nodes.indices { try nodes[index].start() }
-        await nodes.waitUntilServing()
+        let servers: LocalCluster<Int> = LocalCluster()
+        let input: Pipe = Pipe()
+        // A node that inherited the writing end would keep its own input open.
+        _ = fcntl(input.fileHandleForWriting.fileDescriptor, F_SETFD, FD_CLOEXEC)
+        let nodes: [DemoNode] = layout.cluster.nodes.map {
+            DemoNode(description: $0, layout: layout, events: events.sink, servers: servers, input: input)
+        }
+        for node in nodes { try node.start() }
+        nodes.waitUntilServing()
         show(welcome(layout, nodes))
         events.listen()
         loop: for await event in events.stream {
             switch event {
             case .interrupted: break loop
-            case .ended(let index, let processID, let text): show(nodes[index].textForEnd(of: processID, text))
+            case .ended(let text): show(text)
             case .typed(let line): show(try nodes.restart(typed: line))
             }
         }
         show("\nStopping…")
-        await nodes.stopAll()
+        servers.stop(nodes.map(\.index), seconds: 10)
     }
 
     private static func show(_ text: String?) {

@@ -5,7 +5,7 @@ import Processes
 enum DemoEvent: Sendable {
     /// Ctrl-C, SIGTERM or SIGHUP.
     case interrupted
-    case ended(index: Int, processID: Int32, text: String)
+    case ended(String)
     case typed(String)
 }
 

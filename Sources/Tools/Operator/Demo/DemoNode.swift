@@ -2,6 +2,7 @@ import ClusterFile
 import Foundation
 import Node
 import Paxos
+import Processes
 import Sharding
 
 /// One node of a demo, which runs as a process of this same program.
@@ -9,19 +10,13 @@ struct DemoNode {
     let description: NodeDescription
     let layout: DemoLayout
     let events: DemoEvents.Sink
-    private(set) var process: Process?
-    /// Only this process holds the pipe open. When it ends, for whatever reason, the node's input ends too, and the node stops.
-    private var input: Pipe?
-
-    init(description: NodeDescription, layout: DemoLayout, events: DemoEvents.Sink) {
-        self.description = description
-        self.layout = layout
-        self.events = events
-    }
+    let servers: LocalCluster<Int>
+    /// Only the demo can write to the pipe. When the demo ends, for whatever reason, the node's input ends too, and the node stops.
+    let input: Pipe
 
     var index: Int { Int(description.id.rawValue) - 1 }
-    var processID: Int32? { process?.processIdentifier }
-    var isRunning: Bool { process?.isRunning ?? false }
+    var processID: Int32? { servers.processes[index]?.identifier }
+    var isRunning: Bool { servers.processes[index].map { $0.poll() == nil } ?? false }
 
     private var arguments: [String] {
         ["serve", "--config", layout.clusterFile, "--node", description.name, "--data", layout.data(of: description)]
@@ -30,56 +25,49 @@ struct DemoNode {
     /// The command with which a user can start this node.
     var commandLine: String { ([CommandLine.arguments[0]] + arguments).joined(separator: " ") }
 
-    mutating func start() throws(ExitFailure) {
+    func start() throws(ExitFailure) {
         let path = layout.log(of: description)
         let log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         guard log >= 0 else { throw ExitFailure.inputOutput("can't write \(path): \(String(cString: strerror(errno)))") }
-        let output = FileHandle(fileDescriptor: log, closeOnDealloc: true)
-        let process = Process()
-        let input = Pipe()
-        process.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-        process.arguments = arguments + ["--until-input-ends"]
-        process.standardInput = input
-        process.standardOutput = output
-        process.standardError = output
-        let (events, index) = (events, index)
-        process.terminationHandler = { process in
-            let code = process.terminationStatus
-            let text = process.terminationReason == .exit ? "exit \(code)" : "exit \(128 + code), by signal \(code)"
-            events.yield(.ended(index: index, processID: process.processIdentifier, text: text))
-        }
+        close(log)
+        let words: [String] = [URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path] + arguments + ["--until-input-ends"]
         do {
-            try process.run()
+            let process: ChildProcess = try servers.start(index, words, log: path, input: input.fileHandleForReading.fileDescriptor)
+            Thread.detachNewThread { reportEnd(of: process) }
         } catch {
-            throw ExitFailure.inputOutput("can't start \(commandLine): \(error.localizedDescription)")
+            throw ExitFailure.inputOutput("can't start \(commandLine): \(error)")
         }
-        self.process = process
-        self.input = input
     }
 
-    func textForEnd(of ended: Int32, _ text: String) -> String {
-        """
-        \(description.datacenter) (\(description.name), pid \(ended)) is down: \(text). Its log: \(layout.log(of: description))
-          Start it again: type \(index + 1) and Enter. Or in another shell: \(commandLine)
-        """
+    /// Blocks until the process ends.
+    private func reportEnd(of process: ChildProcess) {
+        while process.poll() == nil { usleep(50_000) }
+        guard let ending = process.poll() else { return }
+        let cause: String =
+            switch ending {
+            case .exited(let code): "exit \(code)"
+            case .signaled(let number): "exit \(128 + number), by signal \(number)"
+            }
+        let text: String = """
+            \(description.datacenter) (\(description.name), pid \(process.identifier)) is down: \(cause). Its log: \(layout.log(of: description))
+              Start it again: type \(index + 1) and Enter. Or in another shell: \(commandLine)
+            """
+        events.yield(.ended(text))
     }
 }
 
 extension [DemoNode] {
     /// Returns once every node answers, one has ended, or ten seconds have passed.
-    func waitUntilServing() async {
-        for _ in 0..<100 {
-            let isReady = allSatisfy { node in
-                let address = node.description.client
-                return (try? ClusterStatus.status(of: address, NodeAccess(endpoint: address.description))) != nil
-            }
-            if isReady || !allSatisfy(\.isRunning) { return }
-            try? await Task.sleep(for: .milliseconds(100))
+    func waitUntilServing() {
+        _ = Deadline(10).wait(pollMilliseconds: 100) {
+            let addresses: [Address] = map(\.description.client)
+            let isReady: Bool = addresses.allSatisfy { (try? ClusterStatus.status(of: $0, NodeAccess(endpoint: $0.description))) != nil }
+            return isReady || !allSatisfy(\.isRunning)
         }
     }
 
     /// Starts the node whose number was typed. Returns what to tell the user.
-    mutating func restart(typed line: String) throws(ExitFailure) -> String? {
+    func restart(typed line: String) throws(ExitFailure) -> String? {
         let word = line.trimmingCharacters(in: .whitespaces)
         guard !word.isEmpty else { return nil }
         guard let number = Int(word), indices.contains(number - 1) else {
@@ -94,16 +82,5 @@ extension [DemoNode] {
         }
         try self[number - 1].start()
         return "\(name) is started (pid \(self[number - 1].processID ?? 0))."
-    }
-
-    /// Asks all nodes to stop. After ten seconds it kills those that still run.
-    func stopAll() async {
-        for node in self where node.isRunning { node.process?.terminate() }
-        for _ in 0..<100 where contains(where: \.isRunning) {
-            try? await Task.sleep(for: .milliseconds(100))
-        }
-        for node in self where node.isRunning {
-            if let process = node.processID { kill(process, SIGKILL) }
-        }
     }
 }
