@@ -22,7 +22,7 @@ final class ScriptedService: CommandService {
 
     var keyCount: Int { table.rows.rows.count }
 
-    func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
+    func execute(_ request: ServiceRequest, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) -> Int? {
         requests.append(request)
         if answersAtOnce { completion(reply(to: request)) } else { waiting.append((request, completion)) }
         return shard

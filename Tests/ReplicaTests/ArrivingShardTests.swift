@@ -20,7 +20,7 @@ import Testing
 
         init(_ name: String) { id = ShardID(name: name) }
 
-        func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
             waiting.append((command, isLocal, completion))
         }
 

@@ -12,7 +12,7 @@ private final class ResetCounter: CommandExecutor, NodeDescriber {
     var transfer: KeyTransfer?
     private(set) var resetCount = 0
 
-    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard case .mutation(.resetClock) = command else { return completion(.outcome(.values([transfer?.bytes]))) }
         resetCount += 1
         completion(.outcome(.integer(0)))

@@ -14,7 +14,7 @@ import Testing
         var refusesUntil = Instant.zero
         var pending: [(delay: TimeSpan, body: () -> Void)] = []
 
-        func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
             var reply = ServiceReply.outcome(.done)
             if case .mutation(.twoPhase(.prepare)) = command {
                 now = max(now, .zero + .milliseconds(20_000))

@@ -14,7 +14,7 @@ import Testing
         var stopCount = 0
         var timers: [() -> Void] = []
 
-        func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
             if command.operation is AwaitElements { waits.append(completion) }
             if command.operation is StopAwaiting { stopCount += 1 }
         }

@@ -138,6 +138,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     // MARK: Ports
 
+    var killCount: Int { procedurePort?.killCount ?? 0 }
+
     func text(of source: Procedure.Source) -> Bytes? { source.text ?? scripts[source.hash] }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
@@ -188,10 +190,13 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         for row in entries { if case .command(let bytes) = row.entry.content { commands.append(bytes) } }
         pending.append { [unowned self] in
             var applied: [AppliedCommand] = []
+            var parts: [TransactionID: OpenTransaction?] = [:]
+            func record(_ event: ApplyEvent, _: inout MemoryRows) { if case .part(let id, let open) = event { parts[id] = .some(open) } }
             for row in entries {
                 appliedUpTo = row.slot
                 guard case .command(let bytes) = row.entry.content, let command = try? SessionCommand(bytes: bytes),
-                    let outcome = try? machine.apply(command, slot: row.slot.rawValue, stamp: row.entry.stamp.rawValue, to: &rows)
+                    let outcome = try? machine.apply(
+                        command, slot: row.slot.rawValue, stamp: row.entry.stamp.rawValue, to: &rows, report: record)
                 else { continue }
                 var changes: KeyChanges?
                 if reportsChanges, case .write(let write) = command.mutation, write.code.isCollection {
@@ -201,6 +206,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 applied.append(AppliedCommand(session: command.session, sequence: command.sequence, outcome: outcome, changes: changes))
             }
             whileApplying.take()?()
+            if !parts.isEmpty { server.completed(.parts(PartChanges(parts))) }
             server.completed(.applied(upTo: appliedUpTo, applied))
         }
     }

@@ -13,7 +13,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         let featureLevel = FeatureLevel.newest.rawValue
         var pending: [(command: Command, completion: (ServiceReply) -> Void)] = []
 
-        func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
             pending.append((command, completion))
         }
         func reportChanges(_ isWanted: Bool) {}
@@ -43,7 +43,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
             let command = try Command(request: line.split(separator: " ").map { Array($0.utf8) })
             commands.append((command, { [self] in succeeded[index] = if case .outcome = $0 { true } else { false } }))
         }
-        router?.execute(inOrder: commands)
+        router?.execute(inOrder: commands, connection: .node)
         return (0..<30).map { _ in roundTrip() }.filter { !$0.isEmpty }
     }
 

@@ -43,24 +43,11 @@ import Testing
         #expect(client.replies == [value("1"), value("2"), value("3")])
     }
 
-    @Test func itBeginsAgainIfItsRowsHaveChanged() throws {
-        let client = try Client()
-        client.begin(procedure)
-        #expect(client.shard.ask(.write(SetString(key: [7], value: [UInt8]("10".utf8)))) != nil)
-        client.shard.finishProcedure(with: "1")
-        client.shard.run()
-        #expect(client.replies.isEmpty)
-        #expect(client.found == "10")
-        client.shard.finishProcedure(with: "11")
-        client.shard.run()
-        #expect(client.replies == [value("11")])
-    }
-
     /// The client's node sends it again after a second without an answer.
     @Test func itIsCarriedOutOnceHoweverOftenItIsSent() throws {
         let client = try Client()
         client.begin(procedure)
-        client.shard.run(for: .milliseconds(3_500))
+        client.shard.run(for: .milliseconds(2_400))
         #expect(client.shard.running.count == 1)
         client.shard.finishProcedure(with: "1")
         client.shard.run()

@@ -77,6 +77,7 @@ private final class Leader {
 
     private static func text(_ reply: ServiceReply) -> String {
         switch reply {
+        case .outcome(.value(let value?)) where value.first == 0: String(decoding: value.dropFirst(2).prefix { $0 != 32 }, as: UTF8.self)
         case .outcome(.value(let value?)): String(decoding: value, as: UTF8.self)
         case .outcome(.integer(let number)): "\(number)"
         case .outcome(.set): "OK"
@@ -233,7 +234,7 @@ private final class Leader {
         #expect(leader.outcomes(3) == [.transaction([.value(bytes(large))]), .failed(.alreadyAnswered)])
     }
 
-    @Test func aSlowScriptHoldsUpOnlyItsOwnSession() throws {
+    @Test func aSlowScriptHoldsUpOnlyTheCommandsThatFollowIt() throws {
         let leader = try Leader()
         leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND k 2"), .procedure(script("increment", "first")))
         #expect(leader.replies == ["2"])
@@ -255,15 +256,32 @@ private final class Leader {
         #expect(leader.outcomes(200) == [.integer(200)])
     }
 
+    /// A transaction has locks here, so its next lock passes the script's claim.
     @Test func aCommandWaitsForAScriptBeforeItThatWasOvertaken() throws {
         let leader = try Leader()
-        leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND k b"))
-        leader.hear(set("k", "other"), 2, after: 0)
+        let id = TransactionID(number: 1, coordinator: 7)
+        leader.hear(.twoPhase(.lock(id, Footprint([bytes("x")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
+        leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND other b"))
+        leader.hear(.twoPhase(.lock(id, Footprint([bytes("k")], isExclusive: true), milliseconds: 60_000)), 3, after: 0)
         leader.shard.finishProcedure(with: "lost")
+        leader.hear(.twoPhase(.abort(id)), 4, after: 0)
         leader.shard.run(for: .milliseconds(50))
         #expect(leader.replies.isEmpty)
         leader.shard.finishProcedure(with: "a")
-        #expect(leader.replies == ["a", "2"])
+        #expect(leader.replies == ["a", "1"])
+    }
+
+    @Test func quickScriptsWaitForALockAndThenShareACommit() throws {
+        let leader = try Leader()
+        let (first, second) = (TransactionID(number: 1, coordinator: 7), TransactionID(number: 2, coordinator: 7))
+        let keys = Footprint([bytes("k")], isExclusive: true)
+        leader.hear(.twoPhase(.lock(first, keys, milliseconds: 60_000)), 2, after: 0)
+        leader.send(Array(repeating: .procedure(script("increment", "k")), count: 3))
+        leader.hear(.twoPhase(.lock(second, keys, milliseconds: 60_000)), 3, after: 0)
+        #expect(leader.replies.isEmpty && leader.outcomes(3).isEmpty)
+        leader.hear(.twoPhase(.abort(first)), 4, after: 0)
+        leader.shard.run(for: .milliseconds(60))
+        #expect(leader.replies == ["-", "1", "2"] && leader.outcomes(3) == [.done] && leader.shard.running.isEmpty)
     }
 
     @Test func aScriptBehindACommandThatIsTooLargeToStageRunsOnItsOwnThread() throws {
@@ -272,6 +290,8 @@ private final class Leader {
         let leader = try Leader(limits: limits)
         leader.shard.heldCommits = []
         leader.send(.request("RPUSH list" + String(repeating: " x", count: 100)), .procedure(script("push", "list")))
+        #expect(leader.shard.server.waits.map(\.reason) == [.run])
+        leader.shard.releaseCommits()
         #expect(leader.shard.running.count == 1)
     }
 
@@ -295,12 +315,14 @@ private final class Leader {
         #expect(leader.replies == Array(repeating: "DISKFULL", count: 20))
     }
 
-    @Test func theScriptsBehindARefusedOneStayOutOfTheLog() throws {
+    @Test func theScriptsBehindOneThatFindsNoRoomGoOn() throws {
         let leader = try Leader()
         leader.shard.tell(.roomChanged(hasRoom: false))
         leader.receive(.procedure(script("increment", "first", nil)), 2, after: 0)
         leader.hear(.procedure(script("look", "first", nil)), 3, after: 2)
-        #expect(leader.outcomes(3).isEmpty)
+        leader.shard.run(for: .milliseconds(50))
+        #expect(leader.outcomes(2) == [.value(Procedure.reply(error: ServiceFailure.diskFull(in: "shard1").errorText))])
+        #expect(!leader.outcomes(3).isEmpty)
     }
 
     @Test func onAFullDiskADeleteDoesNotWaitForEachWriteBeforeIt() throws {

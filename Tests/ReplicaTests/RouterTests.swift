@@ -14,7 +14,7 @@ import Testing
         var asked: [Command] = []
         var answer: (Command) -> ServiceReply = { _ in .outcome(.done) }
 
-        func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
             asked.append(command)
             completion(answer(command))
         }

@@ -13,6 +13,8 @@ private func set(_ key: String, _ value: String) -> Mutation {
 
 private func push(_ key: String) -> Mutation { .request("RPUSH ? ?", [bytes(key)], [[1]]) }
 
+private func transaction(_ number: UInt64) -> TransactionID { TransactionID(number: number, coordinator: 7) }
+
 /// A leader whose scripts the test plays, one read at a time.
 private final class Leader: ProcedurePort {
     final class Run {
@@ -28,9 +30,12 @@ private final class Leader: ProcedurePort {
     }
 
     let shard: LoneShard
+    private var lastConnection: UInt64 = 100
     private(set) var current: Run?
     /// The names of the commands that have their outcomes, in that order.
     private(set) var answered: [String] = []
+    private(set) var outcomes: [String: Outcome] = [:]
+    var killCount = 0
 
     init(supportedLevel: FeatureLevel = .newest) throws {
         shard = try LoneShard(supportedLevel: supportedLevel)
@@ -48,12 +53,30 @@ private final class Leader: ProcedurePort {
 
     func settle() { shard.run(for: .milliseconds(20)) }
 
-    func send(_ name: String, _ mutation: Mutation) {
-        shard.server.execute(.mutation(mutation), isLocal: false) { [unowned self] in if case .outcome = $0 { answered.append(name) } }
+    /// Without `connection`, each command comes from a connection of its own.
+    func send(_ name: String, _ mutation: Mutation, connection: UInt64? = nil) {
+        lastConnection += 1
+        shard.server.execute(.mutation(mutation), isLocal: false, connection: ConnectionID(rawValue: connection ?? lastConnection)) {
+            [unowned self] in
+            guard case .outcome(let outcome) = $0 else { return }
+            answered.append(name)
+            outcomes[name] = outcome
+        }
         settle()
     }
 
-    func sendScript(_ name: String, key: String) { send(name, .procedure(Procedure(requests: [[bytes(name)]], keys: [bytes(key)]))) }
+    func sendScript(_ name: String, key: String, at position: Procedure.Position? = nil, connection: UInt64? = nil) {
+        send(name, .procedure(Procedure(requests: [[bytes(name)]], keys: [bytes(key)], position: position)), connection: connection)
+    }
+
+    func lock(_ key: String, number: UInt64) {
+        send("lock \(number)", .twoPhase(.lock(transaction(number), Footprint([bytes(key)], isExclusive: true), milliseconds: 60_000)))
+    }
+
+    func error(of name: String) -> String? {
+        guard case .value(let reply?)? = outcomes[name] else { return nil }
+        return String(decoding: reply.dropFirst(2), as: UTF8.self)
+    }
 
     func ask(_ command: Command) -> Outcome? {
         var outcome: Outcome?
@@ -78,10 +101,10 @@ private final class Leader: ProcedurePort {
         return outcome
     }
 
-    func finish(_ mutations: Mutation..., isStopped: Bool = false) {
+    func finish(_ mutations: Mutation..., written: [ProcedureResult.KeyRow] = [], isStopped: Bool = false) {
         guard let run = current.take() else { return }
         let effects = Transaction(conditions: [], expected: run.expected, commands: mutations.map { .mutation($0) }, reply: [1])
-        run.completion(ProcedureResult(transaction: effects, written: [], deletesAll: false, isStopped: isStopped))
+        run.completion(ProcedureResult(transaction: effects, written: written, deletesAll: false, isStopped: isStopped))
         settle()
     }
 
@@ -90,200 +113,159 @@ private final class Leader: ProcedurePort {
         current.take()?.completion(nil)
         settle()
     }
-
-    /// Leaves the script `again`, for the key `k`, in its exclusive run.
-    func provokeConflict() {
-        sendScript("again", key: "k")
-        find("k")
-        send("first", set("k", "1"))
-        finish(set("k", "lost"))
-    }
 }
 
 @Suite struct ScriptIsolationTests {
-    private func elements(of found: [FoundRow?]?) throws -> Query {
-        var id: UInt64?
-        if case .collection(let collection)? = found?.first??.content { id = collection.id }
-        return .elements(of: try #require(id), ElementRange(from: [0], to: [255]), limit: 10)
-    }
+    private func row(_ text: String) -> FoundRow { FoundRow(content: .string(bytes(text)), expiresAt: nil) }
 
-    @Test func aScriptGetsNoElementsThatDoNotFitTheRowWhichItHasRead() throws {
-        let leader = try Leader()
-        leader.send("push", push("list"))
-        leader.sendScript("script", key: "list")
-        let all = try elements(of: leader.find("list"))
-        let before = try #require(leader.answer(all))
-        leader.send("push", push("list"))
-        #expect(leader.answer(all) == nil)
-        leader.giveUp()
-        #expect(leader.current?.name == "script")
-        #expect(try #require(leader.answer(try elements(of: leader.find("list")))) != before)
-    }
-
-    /// Other clients' writes wait behind it.
-    @Test func aScriptAmongCommandsWaitsForALockedKeyOnlyBriefly() throws {
-        let leader = try Leader()
-        var reply: ServiceReply?
-        var script = Procedure(requests: [[bytes("script")]], keys: [bytes("k")])
-        script.position = .amongCommands
-        leader.shard.server.execute(.mutation(.procedure(script)), isLocal: false) { reply = $0 }
-        leader.settle()
-        leader.shard.holdsReads = true
-        leader.find("k")
-        leader.shard.server.completed(.pendingQueries(leader.shard.queries.suffix(1)))
-        leader.shard.server.completed(.answers([.failed(.locked)]))
-        leader.giveUp()
-        leader.shard.run(for: .milliseconds(200))
-        #expect(reply == nil && leader.current == nil)
-        leader.shard.run(for: .milliseconds(100))
-        if case .failed(.busy)? = reply {} else { Issue.record("the reply is \(String(describing: reply))") }
-    }
-
-    @Test func aScriptGetsNoRowsOfTwoStates() throws {
-        let leader = try Leader()
-        leader.sendScript("script", key: "a")
-        leader.find("a")
-        leader.send("other", set("c", "1"))
-        #expect(leader.find("c") != nil)
-        leader.send("both", .write(SetStrings(pairs: ["a", "b"].map { SetStrings.Pair(key: bytes($0), value: [1]) })))
-        #expect(leader.find("b") == nil)
-    }
-
-    @Test(arguments: [FeatureLevel.v2, .v3])
-    func afterAConflictOtherWritesWaitForTheScript(level: FeatureLevel) throws {
+    @Test(arguments: [FeatureLevel.v2, .v3, .v4]) func writesOfAScriptsKeysWaitForIt(level: FeatureLevel) throws {
         let leader = try Leader(supportedLevel: level)
-        leader.provokeConflict()
+        leader.send("first", set("k", "1"))
+        leader.sendScript("script", key: "k")
         leader.find("k")
+        leader.send("other", set("other", "1"))
         leader.send("second", .write(Append(key: bytes("k"), value: bytes("3"))))
-        #expect(leader.answered == ["first"])
+        #expect(leader.answered == ["first", "other"])
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")), "reads go on")
+        #expect(leader.shard.server.waits.map(\.reason) == [.run, .script])
         leader.finish(set("k", "2"))
-        #expect(leader.answered == ["first", "again", "second"])
+        #expect(leader.answered == ["first", "other", "script", "second"])
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("23")))
+    }
+
+    @Test func onlyItsOwnConnectionWaitsForAScriptAmongCommands() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k", at: .amongCommands, connection: 1)
+        leader.send("behind", set("a", "1"), connection: 1)
+        leader.send("neighbour", set("b", "1"), connection: 2)
+        // The node neither sends the script again, nor slows down for it.
+        leader.shard.run(for: .milliseconds(2_000))
+        leader.send("later", set("c", "1"), connection: 2)
+        #expect(leader.answered == ["neighbour", "later"])
+        leader.finish()
+        #expect(leader.answered == ["neighbour", "later", "script", "behind"])
+    }
+
+    @Test func aKeyThatAScriptReadsLateIsClaimedToo() throws {
+        let leader = try Leader()
+        leader.send("push", push("list"))
+        leader.sendScript("script", key: "k")
+        leader.find("list")
+        leader.send("second push", push("list"))
+        #expect(leader.answered == ["push"])
+        leader.finish()
+        #expect(leader.answered == ["push", "script", "second push"])
+    }
+
+    @Test func aScriptReadsTheWritesBeforeIt() throws {
+        let leader = try Leader()
+        leader.send("first", set("late", "old"))
+        leader.shard.heldCommits = []
+        leader.send("write", set("late", "new"))
+        leader.sendScript("script", key: "k", at: .amongCommands)
+        var found: [FoundRow?]?
+        leader.current?.rows.find([bytes("late")]) { found = $0 }
+        leader.settle()
+        #expect(found == nil)
+        leader.shard.releaseCommits()
+        #expect(found == [row("new")])
+    }
+
+    @Test func slowScriptsOnOneKeyShareACommit() throws {
+        let leader = try Leader()
+        leader.sendScript("one", key: "k")
+        leader.sendScript("two", key: "k")
+        leader.shard.heldCommits = []
+        leader.find("k")
+        leader.finish(set("k", "1"), written: [(bytes("k"), row("1"))])
+        #expect(leader.find("k") == [row("1")])
+        leader.finish(set("k", "2"))
+        leader.shard.releaseCommits()
+        #expect(leader.answered == ["one", "two"])
+    }
+
+    /// The first script's effects fail, so the second may have been stopped by a state that never exists.
+    @Test func aScriptThatWasStoppedOverUnappliedEffectsRunsAgain() throws {
+        let leader = try Leader()
+        leader.sendScript("one", key: "k")
+        leader.sendScript("two", key: "k")
+        leader.shard.heldCommits = []
+        leader.current?.expected = [ExpectedRow(key: bytes("k"), content: .string([9]), expiresAt: nil)]
+        leader.finish(set("k", "lost"), written: [(bytes("k"), row("lost"))])
+        #expect(leader.find("k") == [row("lost")])
+        leader.current?.expected = []
+        leader.finish(isStopped: true)
+        leader.shard.releaseCommits()
+        #expect(leader.answered.isEmpty)
     }
 
     @Test func writesDoNotWaitForAScriptThatHangs() throws {
         let leader = try Leader()
-        leader.provokeConflict()
-        leader.send("second", set("other", "1"))
-        #expect(leader.answered == ["first"])
-        leader.shard.run(for: .milliseconds(2_600))
-        #expect(leader.answered == ["first", "second"])
+        leader.sendScript("script", key: "k")
+        leader.send("write", set("k", "1"))
+        leader.shard.run(for: .milliseconds(3_100))
+        #expect(leader.answered == ["script", "write"])
+        #expect(leader.error(of: "script")?.hasPrefix("ERR the script has run for") == true)
+        #expect(leader.find("b") == nil)
     }
 
-    @Test func writesGetThroughBetweenExclusiveScripts() throws {
-        let leader = try Leader()
-        leader.provokeConflict()
-        leader.sendScript("next", key: "k")
-        leader.send("second", set("other", "1"))
-        leader.finish()
-        #expect(leader.current?.name == "next")
-        #expect(leader.answered == ["first", "again", "second"])
-    }
-
-    @Test func scriptsKeepTheirOrderAfterAConflict() throws {
+    @Test func writesGetThroughBetweenSlowScripts() throws {
         let leader = try Leader()
         leader.sendScript("one", key: "k")
-        leader.sendScript("two", key: "unrelated")
-        leader.find("k")
-        leader.send("plain", set("k", "1"))
-        for _ in 0..<10 {
-            guard let name = leader.current?.name else { break }
-            leader.finish(.write(Append(key: bytes("order"), value: bytes(name))))
-        }
-        #expect(leader.answered == ["plain", "one", "two"])
-        #expect(leader.ask(.query(.get(key: bytes("order")))) == .value(bytes("onetwo")))
+        leader.sendScript("two", key: "k")
+        leader.send("write", set("k", "1"))
+        leader.finish()
+        #expect(leader.current?.name == "two")
+        #expect(leader.answered == ["one", "write"])
     }
 
     @Test func aScriptListsKeysOnlyWhileNoOtherCommandMakesOne() throws {
         let leader = try Leader()
-        let scan = Query.scan(after: 0, count: 10, pattern: nil)
         leader.send("a", set("a", "1"))
         leader.sendScript("script", key: "k")
-        #expect(leader.answer(scan) == nil)
-        leader.giveUp()
-        #expect(leader.answer(scan) == .page(next: 0, keys: [bytes("a")]))
+        #expect(leader.answer(.scan(after: 0, count: 10, pattern: nil)) == .page(next: 0, keys: [bytes("a")]))
         leader.send("b", set("b", "1"))
         #expect(leader.answer(.count) == .integer(1))
         leader.finish()
         #expect(leader.answered == ["a", "script", "b"])
     }
 
-    @Test func keysThatAScriptHasListedAreCheckedWhenItIsApplied() throws {
+    @Test func laterLocksWaitForAScriptThatHasMetOne() throws {
         let leader = try Leader()
+        leader.lock("k", number: 1)
         leader.sendScript("script", key: "k")
-        _ = leader.answer(.count)
+        #expect(leader.find("k") == nil)
         leader.giveUp()
-        #expect(leader.answer(.count) == .integer(0))
-        leader.send("late", set("b", "1"))
-        leader.shard.run(for: .milliseconds(2_600))
-        leader.finish(set("k", "first"))
-        #expect(leader.answered == ["late"])
-        #expect(leader.answer(.count) == .integer(1))
+        leader.lock("k", number: 2)
+        leader.lock("other", number: 3)
+        leader.send("abort", .twoPhase(.abort(transaction(1))))
+        leader.shard.run(for: .milliseconds(60))
+        if leader.find("k") == nil { leader.giveUp() }
+        leader.finish(set("k", "1"))
+        #expect(leader.answered == ["lock 1", "lock 3", "abort", "script", "lock 2"])
     }
 
-    @Test func aScriptThatWasStoppedDoesNotRunAgainForTheKeysThatItHasListed() throws {
+    @Test func aScriptsWaitForLocksEndsWithADefiniteError() throws {
         let leader = try Leader()
+        leader.lock("k", number: 1)
         leader.sendScript("script", key: "k")
-        _ = leader.answer(.count)
-        leader.giveUp()
-        #expect(leader.answer(.count) == .integer(0))
-        leader.send("late", set("b", "1"))
-        leader.shard.run(for: .milliseconds(2_600))
-        leader.finish(isStopped: true)
-        #expect(leader.answered == ["late", "script"])
+        for _ in 0..<100 where leader.outcomes["script"] == nil {
+            leader.find("k")
+            leader.giveUp()
+        }
+        #expect(leader.error(of: "script") == "BUSY the script has waited too long for locked keys: nothing happened\r\n")
     }
 
-    @Test func aScriptThatWasStoppedWithoutTheWriteBeforeItRunsAgain() throws {
+    @Test func aKilledScriptDoesNotRunAgain() throws {
         let leader = try Leader()
-        leader.send("first", set("k", "old"))
-        leader.shard.heldCommits = []
-        leader.send("write", set("k", "new"))
-        leader.send("script", .procedure(Procedure(requests: [[bytes("script")]], keys: [bytes("k")], position: .amongCommands)))
-        #expect(leader.find("k") == [FoundRow(content: .string(bytes("old")), expiresAt: nil)])
-        leader.current?.expected = []
-        leader.finish(isStopped: true)
-        for write in leader.shard.heldCommits.take() ?? [] { leader.shard.commit(write) }
+        leader.lock("k", number: 1)
+        leader.sendScript("script", key: "k")
+        leader.find("k")
+        leader.killCount += 1
+        leader.giveUp()
         leader.shard.run(for: .milliseconds(100))
-        #expect(leader.answered == ["first", "write"])
-        #expect(leader.find("k") == [FoundRow(content: .string(bytes("new")), expiresAt: nil)])
-    }
-
-    /// The effects will fail, so the second script may have been stopped by a state that never exists.
-    @Test func aScriptThatWasStoppedOverUnappliedEffectsRunsAgain() throws {
-        let leader = try Leader()
-        leader.sendScript("one", key: "k")
-        leader.sendScript("two", key: "k")
-        leader.find("k")
-        leader.send("plain", set("k", "1"))
-        let one = try #require(leader.current)
-        let effects = Transaction(conditions: [], expected: one.expected, commands: [.mutation(set("k", "lost"))], reply: [1])
-        let row = FoundRow(content: .string(bytes("lost")), expiresAt: nil)
-        one.completion(ProcedureResult(transaction: effects, written: [(bytes("k"), row)], deletesAll: false))
-        let two = try #require(leader.current)
-        two.rows.find([bytes("k")]) { #expect($0 == [row]) }
-        let stopped = Transaction(conditions: [], commands: [], reply: [2])
-        two.completion(ProcedureResult(transaction: stopped, written: [], deletesAll: false, isStopped: true))
-        #expect(leader.shard.server.load.proposals == 1)
-    }
-
-    @Test func aScriptThatOutlastsItsHoldGetsNoRowsOfTwoStates() throws {
-        let leader = try Leader()
-        leader.provokeConflict()
-        leader.find("k")
-        leader.send("both", .write(SetStrings(pairs: ["k", "b"].map { SetStrings.Pair(key: bytes($0), value: [9]) })))
-        leader.shard.run(for: .milliseconds(2_600))
-        #expect(leader.find("b") == nil)
-    }
-
-    /// Otherwise each script that lists keys would take a commit of its own.
-    @Test func scriptsBehindAnExclusiveOneShareItsHold() throws {
-        let leader = try Leader()
-        leader.provokeConflict()
-        leader.sendScript("next", key: "unrelated")
-        leader.finish()
-        #expect(leader.current?.name == "next")
-        #expect(leader.answer(.count) == .integer(1))
+        #expect(leader.current == nil)
+        #expect(leader.error(of: "script")?.contains("killed") == true)
     }
 
     /// A node of release 0.2.0 sends the reads behind a `WATCH` along with it.

@@ -28,7 +28,7 @@ import Testing
     private func send(_ positions: Procedure.Position...) {
         for position in positions {
             let procedure = Procedure(requests: [[[1]]], sources: [.init(hash: [1], text: [2])], keys: [], position: position)
-            clients.execute(.mutation(.procedure(procedure))) { [unowned self] in replies.append($0) }
+            clients.execute(.mutation(.procedure(procedure)), of: .node) { [unowned self] in replies.append($0) }
         }
         answer(1, .done)
     }

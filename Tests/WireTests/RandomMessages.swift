@@ -147,6 +147,7 @@ struct MessageMaker {
             .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable,
             .tableHash(slot: number(), hash: word(), isCopy: coin() && version > WireVersion.first), .rowsHashWanted(slot: number()),
             .rowsHash(slot: number(), hash: word(), isCopy: coin()), .noReplica, .leads, .changesWanted,
+            .waiting(session: session, sequence: word()), .level(level().rawValue),
             .changes(number: word(), nil), .changes(number: word(), KeyChanges(isFlushed: coin())),
             .changes(
                 number: word(),

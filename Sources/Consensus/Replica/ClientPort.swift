@@ -9,8 +9,11 @@ package protocol CommandExecutor: AnyObject {
     var featureLevel: UInt16 { get }
     /// Whether this node is known to apply the shard's log. It then gets its outcomes without a message.
     var hasTable: Bool { get }
+    /// What waits in this shard, as far as this node and this thread know.
+    var waits: [Wait] { get }
 
-    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void)
+    /// The writes of one connection take effect in their order.
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     /// A linearizable answer to a client's short read, or to a script that is one, if this thread can give it at once. Nothing has happened otherwise.
     func answerAtOnce(_ command: Command) -> Outcome?
     func reportChanges(_ isWanted: Bool)
@@ -19,6 +22,12 @@ package protocol CommandExecutor: AnyObject {
 
 extension CommandExecutor {
     package var hasTable: Bool { false }
+    package var waits: [Wait] { [] }
+
+    /// For a command of the node itself.
+    package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+        execute(command, isLocal: isLocal, connection: .node, completion: completion)
+    }
 
     package func answerAtOnce(_ command: Command) -> Outcome? { nil }
 }
@@ -29,16 +38,20 @@ package protocol ClientPort: AnyObject {
     typealias Factory = (ShardServer.Settings, any TimingPort, @escaping (ServiceMessage, NodeID) -> Void) -> any ClientPort
 
     var peers: [NodeID] { get set }
+    /// A level that the group is known to have reached.
+    var featureLevel: FeatureLevel { get set }
+    /// This node's writes that wait in the log.
+    var waits: [Wait] { get }
     /// Called for the changes that `watchChanges` has asked for. Nil if any key may have changed.
     var onChanges: (KeyChanges?) -> Void { get set }
     /// The next moment at which `tick` has something to do.
     var deadline: Instant { get }
     var writeCount: Int { get }
     var queryCount: Int { get }
-    /// Whether a caller waits for a write. Each such wait ends by itself, but that of a deferred write may outlast any timeout.
+    /// Whether a caller waits for a write. Each such wait ends by itself, but a long command may outlast any timeout.
     var awaitsOutcomes: Bool { get }
 
-    func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void)
+    func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)
     /// Names the leader that this node's replica knows. If the replica is not a member, the client also asks the peers.
     func leaderIs(_ leader: NodeID?, isNotMember: Bool)

@@ -6,7 +6,7 @@ import ShardState
 /// Holds commands that the group can't carry out yet, since its feature level is too low. The first leader of a new group raises the level a moment
 /// after its election, and so does the first one after an upgrade. So these commands wait a little before they are refused.
 final class FeatureLevelGate {
-    typealias Waiting = (command: Command, completion: (ServiceReply) -> Void)
+    typealias Waiting = (command: Command, connection: ConnectionID, completion: (ServiceReply) -> Void)
 
     /// How long a leader may take to raise the level.
     private static let raisingTime = TimeSpan.milliseconds(1000)
@@ -50,11 +50,11 @@ final class FeatureLevelGate {
         return max(keys.contains { Database(of: $0) != .first } ? 2 : 1, command.neededLevel)
     }
 
-    func take(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
+    func take(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let level = Self.neededLevel(command)
         guard !waiting.isEmpty || timing.now < raisedAt else { return completion(refusal(level)) }
         guard waiting.count < waitingMax else { return completion(.failed(.busy("too many commands are waiting; try again"))) }
-        waiting.append((level, timing.now + timeMax, (command, completion)))
+        waiting.append((level, timing.now + timeMax, (command, connection, completion)))
     }
 
     /// Once the level is settled, returns the commands that it allows and refuses the others. Also refuses those that have timed out.

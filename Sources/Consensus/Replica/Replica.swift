@@ -57,11 +57,12 @@ final class Replica {
         stalenessMax = settings.cluster.stalenessMax
         readWaitMax = settings.cluster.requestTimeout / 10 * 9
         limits = settings.limits
-        proposals = ProposalQueue()
+        proposals = ProposalQueue(waiting: WaitQueue(timing: timing, requestTimeout: settings.cluster.requestTimeout))
         steps = StepPacing(usualWork: limits.stepWorkMax)
         log = ReplicaLog(ledger, recovered: recovered, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
         feed = TableFeed(handedUpTo: group.handedUpTo)
         expiry = KeyExpiry(node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing)
+        proposals.waiting.onWait = { [unowned self] in sessions.waits($0) }
     }
 
     /// The requests since the last call, in order. The owner calls this after each call that may step the group.
@@ -99,9 +100,6 @@ final class Replica {
     }
 
     // MARK: Writes
-
-    /// Whether a read of the table sees every command that no script holds back.
-    var isDrained: Bool { proposals.isDrained && status.isReadable && !status.hasOpenProposals && isTableCurrent }
 
     /// Whether the table has been given all that is chosen.
     var isTableCurrent: Bool { status.chosenUpTo <= feed.handedUpTo }
@@ -143,10 +141,9 @@ final class Replica {
             ? nil : .busy
     }
 
-    /// Refuses a procedure that was taken. The caller has to refuse the later commands of its session too.
-    func refuse(_ call: ProcedureCall, _ refusal: Refusal) {
-        if call.ballot == status.leads { sessions.endRun(of: call.id.session) }
-        onAnswer(.refused(call.origin, call.id.session, call.id.sequence, refusal))
+    /// What a script is answered whose effects have met this refusal.
+    func errorText(of refusal: Refusal) -> String {
+        (refusal == .diskFull ? ServiceFailure.diskFull(in: shard.name) : .leaderBusy(in: shard.name)).errorText
     }
 
     /// Proposes a command of the leader itself.
@@ -169,8 +166,10 @@ final class Replica {
     private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : pacing.shortestRoundTrip }
 
     /// These commands were never proposed, so the refusal is definite.
-    func refuse(_ refused: [Proposal]) {
-        for proposal in refused { onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, notLeader)) }
+    private func refuse(_ refused: [Proposal]) {
+        for proposal in refused where proposal.session != .none {
+            onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, notLeader))
+        }
     }
 
     // MARK: Reads

@@ -56,6 +56,12 @@ package enum ServiceFailure: Hashable, Sendable {
     static let beginning: ServiceFailure = .unavailable(
         "a new shard takes this command once all its replicas have answered its leader: nothing happened")
 
+    package static func leaderBusy(in shard: String) -> ServiceFailure { .busy("shard \(shard)'s leader has its hands full; try again") }
+
+    package static func diskFull(in shard: String) -> ServiceFailure {
+        .diskFull("the disks of shard \(shard) have no room: nothing was written; reads and deletes go on, make room")
+    }
+
     /// The group has not reached this level.
     package static func below(_ level: FeatureLevel) -> ServiceFailure {
         .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")

@@ -8,6 +8,8 @@ struct SessionOrder {
         var lastApplied: UInt64 = 0
         /// The last command that has an entry, or will get one.
         var lastLogged: UInt64 = 0
+        /// The commands that have had to wait, until they are applied. Later ones pass them, so the other numbers say nothing about them.
+        var overtaken: Set<UInt64> = []
     }
 
     fileprivate typealias Sessions = [SessionID: Progress]
@@ -28,12 +30,15 @@ struct SessionOrder {
 
     /// Whether the command has been proposed and not applied yet.
     func isInFlight(_ sequence: UInt64, of lookup: Lookup) -> Bool {
-        lookup.index.map { sequence <= sessions.values[$0].lastProposed && sequence > sessions.values[$0].lastApplied } ?? false
+        guard let index = lookup.index else { return false }
+        return sequence <= sessions.values[index].lastProposed && sequence > sessions.values[index].lastApplied
+            || sessions.values[index].overtaken.contains(sequence)
     }
 
     /// Whether a command that the session has sent after `previous` comes next.
     func follows(_ previous: UInt64, of lookup: Lookup) -> Bool {
-        previous == 0 || lookup.index.map { sessions.values[$0].lastProposed } == previous
+        guard previous != 0, let index = lookup.index else { return previous == 0 }
+        return sessions.values[index].lastProposed == previous || isInFlight(previous, of: lookup)
     }
 
     /// A procedure may need no entry.
@@ -51,12 +56,18 @@ struct SessionOrder {
         if sequence > sessions[session]?.lastLogged ?? .max { sessions[session]?.lastLogged = sequence }
     }
 
-    func hasUnapplied(_ session: SessionID) -> Bool { sessions[session].map { $0.lastLogged > $0.lastApplied } ?? false }
+    mutating func waits(_ id: CommandID) { sessions[id.session]?.overtaken.insert(id.sequence) }
 
-    /// A procedure that was taken is refused after all. The session has to begin a new run.
-    mutating func endRun(of session: SessionID) { sessions[session]?.lastProposed = 0 }
+    mutating func answeredWithoutEntry(_ id: CommandID) { sessions[id.session]?.overtaken.remove(id.sequence) }
+
+    func hasUnapplied(_ session: SessionID) -> Bool {
+        sessions[session].map { $0.lastLogged > $0.lastApplied || !$0.overtaken.isEmpty } ?? false
+    }
 
     mutating func applied(_ command: AppliedCommand) {
-        if let index = sessions.index(forKey: command.session) { sessions.values[index].lastApplied = command.sequence }
+        guard let index = sessions.index(forKey: command.session) else { return }
+        let wasOvertaken: Bool =
+            !sessions.values[index].overtaken.isEmpty && sessions.values[index].overtaken.remove(command.sequence) != nil
+        sessions.values[index].lastApplied = wasOvertaken ? max(command.sequence, sessions.values[index].lastApplied) : command.sequence
     }
 }

@@ -26,7 +26,7 @@ extension ShardLimits {
     func removals(of keys: [[UInt8]], at time: UInt64, level: FeatureLevel) -> [[UInt8]] {
         // A long first key needs feature level 3. The empty key can precede it, since only what has expired is removed.
         let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
-        let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys)
+        let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys, skipsUsed: level >= .v4)
         let command = SessionCommand(
             session: .none, sequence: 0, answeredBelow: 0, mutation: mutation, time: time, workMax: level >= .v3 ? stepWorkMax : nil
         ).bytes

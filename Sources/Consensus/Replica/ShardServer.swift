@@ -91,6 +91,7 @@ package final class ShardServer: CommandExecutor {
         replica.onAnswer = { [unowned self] in
             if !watches.takes($0), !keyLists.takes($0), !backups.takes($0), blockedClients?.typeChecks.takes($0) != true { answer($0) }
         }
+        replica.proposals.waiting.hasLocks = { [unowned self] in transactions.state(of: $0) != nil }
         clients.onChanges = { [unowned self] in onChanges($0) }
         if let range = settings.firstRange {
             claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [unowned self] in
@@ -160,9 +161,11 @@ package final class ShardServer: CommandExecutor {
             guard node == settings.node || SessionCommand.isReadable(command, atLevel: replica.status.level.rawValue) else {
                 return loopback.send(.refused(session: session, sequence: sequence, .notLeader(nil)), to: node)
             }
+            // The first command opens the session.
+            if sequence == 1, node != settings.node, replica.status.leads != nil { loopback.send(.level(featureLevel), to: node) }
             if SessionCommand.isProcedure(command) {
                 procedureQueue?.take(from: node, previous: previous, command, isHeld: claim?.holdsScripts == true)
-            } else if transactions.bars(command, keys: procedures?.awaitedKeys ?? [], ranges: senders.barredKeys) {
+            } else if refusesLocks(of: command) {
                 loopback.send(.refused(session: session, sequence: sequence, .busy), to: node)
             } else {
                 replica.propose(from: node, session: session, sequence: sequence, previous: previous, command: command)
@@ -181,11 +184,12 @@ package final class ShardServer: CommandExecutor {
         case .query(let token, .logEnd): backups.findEnd(for: token) { [loopback] in loopback.send($0, to: node) }
         case .query(let token, let query):
             let id = QueryID(node: node, token: token)
+            if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
             if Command.query(query).concernsAllKeys { keyLists.begin(query, for: id) } else { replica.read(query, for: id) }
-        case .outcome, .refused, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
+        case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
         case .changesWanted: subscribe(node)
@@ -194,6 +198,17 @@ package final class ShardServer: CommandExecutor {
             hashes.received(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node, report: onProblem)
         case .rowsHashWanted(let slot): hashes.hashRows(at: Slot(slot), for: node)
         }
+    }
+
+    /// Whether a command would newly lock keys that a hand-over or a script waits for. One transaction after the other would never leave them free.
+    /// From feature level 4 on, a request that may wait does so behind the script instead.
+    private func refusesLocks(of command: [UInt8]) -> Bool {
+        guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !senders.barredKeys.isEmpty,
+            case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
+        else { return false }
+        let locks: Footprint = step.footprint
+        let waits: Bool = step.mayWait && replica.status.level >= .v4
+        return senders.barredKeys.contains(where: locks.uses) || !waits && replica.proposals.waiting.barsLocks(locks)
     }
 
     package func completed(_ event: StorageEvent) {
@@ -240,23 +255,43 @@ package final class ShardServer: CommandExecutor {
         defer { isHandlingInput = false }
         clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
         senders.followLeader(replica.status.leads)
-        replica.proposals.throttle(senders.throttledKeys)
+        shareLevel()
+        replica.proposals.waiting.throttle(senders.throttledKeys)
         blockedClients?.followLeader()
         claim?.tick()
         transactions.tick(isLeader: replica.status.leads != nil)
         updateChangeReporting()
         if publisher.expireCaches(hasClients: reportsChanges && hasTable, at: timing.now) { onChanges(nil) }
-        for (command, completion) in levelGate.ready(replica.status) {
-            execute(command, isLocal: false, completion: completion)
+        for (command, connection, completion) in levelGate.ready(replica.status) {
+            execute(command, isLocal: false, connection: connection, completion: completion)
         }
         snapshots.leads(replica.status.leads != nil)
         deliverLocal()
-        procedures?.tick()
+        advanceWaits()
         replica.endIteration()
         carryOutRequests()
         deliverLocal()
         while let done = handovers.takeFinished(isLeader: replica.status.leads != nil, at: timing.now) { done() }
         arm()
+    }
+
+    private func advanceWaits() {
+        if replica.proposals.waiting.takeTick() {
+            procedures?.checkDeadlines()
+            for proposal in replica.proposals.waiting.takeAnnouncements() {
+                loopback.send(.waiting(session: proposal.session, sequence: proposal.sequence), to: proposal.origin)
+            }
+        }
+        replica.proposals.admitWaiters()
+        procedures?.runNext()
+    }
+
+    /// Tells this node's clients the group's level. A leader also tells the nodes that have no replica.
+    private func shareLevel() {
+        guard clients.featureLevel < replica.status.level else { return }
+        clients.featureLevel = replica.status.level
+        guard replica.status.leads != nil else { return }
+        for node in settings.otherNodes { loopback.send(.level(featureLevel), to: node) }
     }
 
     private func carryOutRequests() {
@@ -287,7 +322,7 @@ package final class ShardServer: CommandExecutor {
             replica.status.deadline, replica.expiry.deadline(under: replica.status.leads), levelGate.deadline, clients.deadline,
             blockedClients?.deadline ?? .distantFuture, publisher.deadline,
             senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashes.deadline,
-            procedures?.deadline ?? .distantFuture, handovers.deadline, transactions.deadline)
+            replica.proposals.waiting.deadline, handovers.deadline, transactions.deadline)
         timer.arm(at: deadline, timing)
     }
 
@@ -301,22 +336,22 @@ package final class ShardServer: CommandExecutor {
     package var featureLevel: UInt16 { replica.status.level.rawValue }
     package var hasTable: Bool { replica.status.isMember && !replica.isWitness }
 
-    package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !isClosed else { return completion(.failed(.replicaRemoved)) }
         // An older leader would end the stream at a command that it does not know.
         if !isLocal, levelGate.holds(command, replica.status) {
-            levelGate.take(command, completion: completion)
+            levelGate.take(command, of: connection, completion: completion)
             return timing.requestIteration()
         }
         if case .query(let query) = command, isLocal, !forwardsLocalReads {
             replica.readLocally(query) { [weak self] reply in
                 // Its keys may never be free. In the log it has a place among the deferred commands.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
-                self?.clients.execute(command, completion: completion)
+                self?.clients.execute(command, of: connection, completion: completion)
                 self?.timing.requestIteration()
             }
         } else {
-            clients.execute(command, completion: completion)
+            clients.execute(command, of: connection, completion: completion)
         }
         // The table reads for some clients while the event loop still takes requests of others.
         if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocal() }
@@ -345,9 +380,7 @@ package final class ShardServer: CommandExecutor {
     /// Nil if this node can't carry out procedures.
     private var procedureQueue: Procedures? {
         if procedures == nil, let procedurePort {
-            procedures = Procedures(
-                port: procedurePort, replica: replica, table: table, stepsMax: settings.limits.procedureStepsMax,
-                holdTimeMax: settings.cluster.requestTimeout / 2)
+            procedures = Procedures(port: procedurePort, replica: replica, table: table, requestTimeout: settings.cluster.requestTimeout)
         }
         return procedures
     }
@@ -484,6 +517,8 @@ package final class ShardServer: CommandExecutor {
     package var genesisChecksum: UInt64 { replica.group.genesisChecksum }
 
     package var report: ShardReport { ShardReport(replica, snapshots, hashes, senders.progress, transactions.overdue, at: timing.now) }
+
+    package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }
 
     package var expiredKeyCount: Int64 { replica.expiry.removedCount }
 

@@ -2,6 +2,7 @@ import DequeModule
 import NIOCore
 import Replica
 import ShardState
+import Synchronization
 
 /// The threads on which one event loop's commands across shards run. Each waits for other nodes most of the time.
 final class CrossShardThreads: CrossShardPort {
@@ -14,6 +15,8 @@ final class CrossShardThreads: CrossShardPort {
     private var waiting: Deque<(any ScriptThread) -> Void> = []
 
     init(_ engine: ScriptEngine, on eventLoop: any EventLoop) { (self.engine, self.eventLoop) = (engine, eventLoop) }
+
+    var killCount: Int { engine.killCount.load(ordering: .relaxed) }
 
     func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void) {
         waiting.append { [self] thread in

@@ -13,6 +13,8 @@ final class FetchedRows: RowSource {
     private var known: [Key: CrossShardRow] = [:]
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
+    private(set) var networkTime: TimeAmount = .zero
+    private(set) var hasGuessed: Bool = false
 
     init(_ rows: NIOLoopBound<any CrossShardRows>, on eventLoop: any EventLoop, thread: any ScriptThread) {
         (self.rows, self.eventLoop, self.thread) = (rows, eventLoop, thread)
@@ -23,11 +25,10 @@ final class FetchedRows: RowSource {
     func find(_ keys: [Key]) throws -> [FoundRow?] {
         let missing: [Key] = keys.filter { known[$0] == nil }
         if !missing.isEmpty {
-            guard let found: [CrossShardRow] = thread.wait(on: eventLoop, { [rows] in rows.value.find(missing, completion: $0) }) else {
-                throw RowsUnavailable()
-            }
+            let found: [CrossShardRow] = try wait { [rows] in rows.value.find(missing, completion: $0) }
             for (key, row) in zip(missing, found) {
                 known[key] = row
+                hasGuessed = hasGuessed || row.isGuess
                 if case .collection(let collection)? = row.row?.content { whole[collection.id] = row.elements }
             }
         }
@@ -47,11 +48,13 @@ final class FetchedRows: RowSource {
         return Array((range.isReversed ? found.reversed() : found).prefix(max(limit, 0)))
     }
 
-    func answer(_ query: Query) throws -> Outcome {
-        guard let outcome: Outcome = thread.wait(on: eventLoop, { [rows] in rows.value.answer(query, completion: $0) }) else {
-            throw RowsUnavailable()
-        }
-        return outcome
+    func answer(_ query: Query) throws -> Outcome { try wait { [rows] in rows.value.answer(query, completion: $0) } }
+
+    private func wait<Value: Sendable>(_ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) throws -> Value {
+        let askedAt: NIODeadline = thread.now
+        defer { networkTime += thread.now - askedAt }
+        guard let value: Value = thread.wait(on: eventLoop, ask) else { throw RowsUnavailable() }
+        return value
     }
 
     /// Only time limits a procedure on its own thread.

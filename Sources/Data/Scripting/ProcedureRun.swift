@@ -43,6 +43,9 @@ final class ProcedureRun {
     private var wasDenied = false
     private let startedAt: NIODeadline
     private var chargedSteps: Int = 0
+    private var scanPace: ScanPace = ScanPace()
+    /// The procedure's own time when its rows were first guessed.
+    private var guessesSince: TimeAmount?
     private let killCount: Int
     /// Why the procedure has ended before it was through.
     private var stopReason: String?
@@ -58,6 +61,8 @@ final class ProcedureRun {
     private static let bytesOfStep: Int = 16
     /// Steps say little about the cost of some commands and instructions. So time counts as steps too.
     private static let nanosecondsOfStep: Int64 = 25
+    /// A key that is wrongly taken for absent may keep a script in a loop.
+    private static let dryRunTimeMax: TimeAmount = .milliseconds(250)
 
     init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange]?, rows: any RowSource, engine: ScriptEngine, machine: ScriptMachine) {
         self.procedure = procedure
@@ -187,7 +192,9 @@ final class ProcedureRun {
         case .write(let write, let form): return form.reply(to: try outcome(of: write.operation))
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
-            let (next, keys) = try page(of: ListedKeys(pattern: pattern, kind: kind, database: database), after: cursor, count: count)
+            let listed: ListedKeys = ListedKeys(pattern: pattern, kind: kind, database: database)
+            let (next, keys) = try page(of: listed, after: cursor, count: scanPace.count(at: cursor, asked: count))
+            scanPace.found(keys.count, next: next)
             return form.reply(to: .page(next: next, keys: keys))
         case .keyspace(.keys(let pattern), let database, _): return .strings(try allKeys(pattern, in: database))
         case .keyspace(.count, let database, _): return .integer(try sizes()[database] ?? 0)
@@ -273,6 +280,7 @@ final class ProcedureRun {
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }
+        if named.count > 1, source.isRemote { try reading { try found.find(command.usedKeys) } }
     }
 
     private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
@@ -384,7 +392,11 @@ final class ProcedureRun {
 
 extension ProcedureRun: ScriptCaller {
     func shouldStop(after steps: Int) -> Bool {
-        let elapsed = engine.thread.now - startedAt
+        let elapsed: TimeAmount = engine.thread.now - startedAt - source.networkTime
+        if keys == nil, source.hasGuessed {
+            guessesSince = guessesSince ?? elapsed
+            if elapsed - (guessesSince ?? elapsed) > Self.dryRunTimeMax { isUnavailable = true }
+        }
         guard stopReason == nil, !isUnavailable, !needsOtherShard, charge(steps, after: elapsed) else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
@@ -415,7 +427,7 @@ extension ProcedureRun: ScriptCaller {
             throw RequestError("ERR Write commands are not allowed from read-only scripts.")
         }
         // A script can catch the error and retry without end, so only its first denial is logged.
-        if let denial = denial(of: arguments, logs: !wasDenied) {
+        if let denial = denial(of: arguments, logs: !wasDenied && !source.hasGuessed) {
             wasDenied = true
             throw denial
         }
@@ -435,7 +447,7 @@ extension ProcedureRun: ScriptCaller {
         return denial(of: arguments, logs: false) == nil ? .granted : .denied
     }
 
-    func log(level: Int, _ text: String) { engine.log("script: \(text)") }
+    func log(level: Int, _ text: String) { if !source.hasGuessed { engine.log("script: \(text)") } }
 }
 
 extension RequestError {

@@ -8,6 +8,12 @@ import ShardState
 /// Where a procedure gets its shard's rows. After a call has thrown, the run counts for nothing.
 protocol RowSource {
     var featureLevel: UInt16 { get }
+    /// Whether each call is a trip to another thread, so that keys should be asked for together.
+    var isRemote: Bool { get }
+    /// How long the calls have waited for other nodes. That does not count as the procedure's own time.
+    var networkTime: TimeAmount { get }
+    /// Whether a key has been taken for absent without a read. The run is then thrown away.
+    var hasGuessed: Bool { get }
     /// Nil for a key that does not exist. A row may have expired.
     func find(_ keys: [Key]) throws -> [FoundRow?]
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
@@ -21,6 +27,10 @@ protocol RowSource {
 }
 
 extension RowSource {
+    var isRemote: Bool { true }
+    var networkTime: TimeAmount { .zero }
+    var hasGuessed: Bool { false }
+
     func time(for command: Command) -> UInt64? { nil }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
@@ -41,6 +51,7 @@ struct RowsUnavailable: Error {}
 
 extension QuickRows: RowSource {
     var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
+    var isRemote: Bool { false }
 
     func find(_ keys: [Key]) throws -> [FoundRow?] { try keys.map(row) }
 }

@@ -133,6 +133,7 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
     }
 
     var quick: (any QuickProcedurePort)? { self }
+    var killCount: Int { engine.killCount.load(ordering: .relaxed) }
 
     func use(keys next: [KeyRange]) { keys.withLock { $0 = next } }
 

@@ -68,11 +68,11 @@ struct Interpreter: Hashable, Sendable {
             let outcome = try transfers.perform(command, slot: slot, on: &rows)
             absentKeys.receive(command, outcome)
             return outcome
-        case .removeExpired(let keys):
+        case .removeExpired(let keys, _):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
         case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ transfers.slotsBefore, in: rows)
-        // `StateMachine` has carried out the first five, and the owner of the table compares the hashes.
-        case .openSession, .keepSession, .step, .resetClock, .twoPhase, .compareTables, .compareRows: return .done
+        // `StateMachine` has carried out the first six, and the owner of the table compares the hashes.
+        case .openSession, .keepSession, .step, .resetClock, .cancel, .twoPhase, .compareTables, .compareRows: return .done
         }
     }
 

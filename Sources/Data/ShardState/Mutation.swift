@@ -12,7 +12,10 @@ package enum Mutation: Sendable {
     indirect case transfer(TransferCommand)
     indirect case twoPhase(TwoPhaseCommand)
     /// Removes those of the keys that have expired. The leader proposes it, without a session. Without keys it only advances the log's time.
-    case removeExpired(keys: [Key])
+    /// From feature level 4 on it `skipsUsed` keys, which a deferred command or a transaction has. Before that, their removal waits for them.
+    case removeExpired(keys: [Key], skipsUsed: Bool = false)
+    /// Refuses those of these deferred commands that have not begun, and wait only for locks. Their node sends it when they are overdue.
+    case cancel([CommandID])
     /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
     case watchAbsent(keys: [Key])
     /// Carries out about this much `Work` of the deferred commands. The leader proposes it, without a session.
@@ -48,6 +51,8 @@ package enum Mutation: Sendable {
         case step = 34
         case unlockingStep = 42
         case resetClock = 43
+        case skippingRemoval = 44
+        case cancel = 45
     }
 
     var kind: UInt8 {
@@ -58,7 +63,8 @@ package enum Mutation: Sendable {
         case .changeLibraries: Kind.changeLibraries.rawValue
         case .transfer: Kind.transfer.rawValue
         case .twoPhase(let step): step.kind.rawValue
-        case .removeExpired: Kind.removeExpired.rawValue
+        case .removeExpired(_, let skipsUsed): (skipsUsed ? Kind.skippingRemoval : Kind.removeExpired).rawValue
+        case .cancel: Kind.cancel.rawValue
         case .watchAbsent: Kind.watchAbsent.rawValue
         case .step(_, let unlocksFlushes): (unlocksFlushes ? Kind.unlockingStep : Kind.step).rawValue
         case .resetClock: Kind.resetClock.rawValue
@@ -77,10 +83,11 @@ package enum Mutation: Sendable {
         case .transfer(let command): command.neededLevel
         case .openSession, .keepSession, .compareTables: 1
         case .procedure(let procedure): procedure.position == nil ? 2 : 3
-        case .changeLibraries, .removeExpired, .compareRows: 2
+        case .changeLibraries, .compareRows: 2
+        case .removeExpired(_, let skipsUsed): skipsUsed ? 4 : 2
         case .watchAbsent, .twoPhase: 3
         case .step(_, let unlocksFlushes): unlocksFlushes ? 4 : 3
-        case .resetClock: 4
+        case .resetClock, .cancel: 4
         }
     }
 
@@ -90,8 +97,8 @@ package enum Mutation: Sendable {
         case .transaction(let transaction): transaction.keys
         case .twoPhase(let step): step.keys
         case .procedure(let procedure): procedure.keys.isEmpty ? .none : .several(procedure.keys)
-        case .removeExpired(let keys), .watchAbsent(let keys): .several(keys)
-        case .changeLibraries, .transfer, .step, .resetClock, .openSession, .keepSession, .compareTables, .compareRows: .none
+        case .removeExpired(let keys, _), .watchAbsent(let keys): .several(keys)
+        case .changeLibraries, .transfer, .step, .resetClock, .cancel, .openSession, .keepSession, .compareTables, .compareRows: .none
         }
     }
 
@@ -102,8 +109,10 @@ package enum Mutation: Sendable {
         case .transaction(let transaction): transaction.firstWrittenKey
         case .twoPhase(let step): step.firstKey
         case .procedure(let procedure): procedure.keys.first ?? []
-        case .removeExpired(let keys): keys.first ?? []
-        case .changeLibraries, .transfer, .watchAbsent, .step, .resetClock, .openSession, .keepSession, .compareTables, .compareRows: []
+        case .removeExpired(let keys, _): keys.first ?? []
+        case .changeLibraries, .transfer, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession, .compareTables,
+            .compareRows:
+            []
         }
     }
 
@@ -118,7 +127,7 @@ package enum Mutation: Sendable {
         case .twoPhase(let step): step.needsRoom
         case .procedure, .changeLibraries: true
         case .transfer(let command): command.needsRoom
-        case .removeExpired, .watchAbsent, .step, .resetClock, .openSession, .keepSession, .compareTables, .compareRows: false
+        case .removeExpired, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession, .compareTables, .compareRows: false
         }
     }
 
@@ -143,7 +152,7 @@ package enum Mutation: Sendable {
             return last.map { Mutation.write($0).events(of: key, isRemoved: isRemoved) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
         // Keys that move to another shard stay as they are for clients. The others change no keys.
-        case .transfer, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .openSession, .keepSession,
+        case .transfer, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession,
             .compareTables,
             .compareRows:
             return []
@@ -159,7 +168,8 @@ package enum Mutation: Sendable {
         case .changeLibraries(let change): change.byteCount
         case .transfer(let command): command.byteCount
         case .twoPhase(let step): step.byteCount
-        case .removeExpired(let keys), .watchAbsent(let keys): keys.reduce(13) { $0 + $1.count + 3 }
+        case .removeExpired(let keys, _), .watchAbsent(let keys): keys.reduce(13) { $0 + $1.count + 3 }
+        case .cancel(let ids): 16 * ids.count + 8
         case .openSession, .keepSession, .compareTables, .compareRows, .step, .resetClock: 16
         }
     }
@@ -173,12 +183,17 @@ package enum Mutation: Sendable {
         case .changeLibraries(let change): change.write(to: &writer)
         case .transfer(let command): command.write(to: &writer)
         case .twoPhase(let step): step.write(to: &writer)
-        case .removeExpired(let keys):
+        case .removeExpired(let keys, _):
             writer.writeVarint(UInt64(keys.count))
             for key in keys.dropFirst() { writer.write(counted: key) }
         case .watchAbsent(let keys): writer.write(list: keys)
         case .openSession(let timeToLive): writer.write(timeToLive)
         case .keepSession: break
+        case .cancel(let ids):
+            writer.write(list: ids) { writer, id in
+                writer.write(id.session.rawValue)
+                writer.write(id.sequence)
+            }
         case .step(let workMax, _): writer.write(workMax)
         case .resetClock(let wallTime): writer.write(wallTime)
         case .compareTables(let slot, let hash), .compareRows(let slot, let hash):
@@ -199,11 +214,16 @@ package enum Mutation: Sendable {
         case .procedure: self = .procedure(try Procedure(from: &reader))
         case .changeLibraries: self = .changeLibraries(try LibraryChange(from: &reader))
         case .transfer: self = .transfer(try TransferCommand(from: &reader))
-        case .removeExpired:
+        case .cancel:
+            self = .cancel(
+                try reader.readList { (item) throws(CodingError) in
+                    CommandID(session: SessionID(rawValue: try item.read()), sequence: try item.read())
+                })
+        case .removeExpired, .skippingRemoval:
             let count = try reader.readVarint()
             var keys = count == 0 ? [] : [firstKey]
             while keys.count < count { keys.append(try reader.readCounted()) }
-            self = .removeExpired(keys: keys)
+            self = .removeExpired(keys: keys, skipsUsed: kind == Kind.skippingRemoval.rawValue)
         case .watchAbsent: self = .watchAbsent(keys: try reader.readList())
         case .openSession: self = .openSession(timeToLive: try reader.read())
         case .keepSession: self = .keepSession
@@ -234,7 +254,9 @@ extension Mutation: Hashable {
         case (.changeLibraries(let left), .changeLibraries(let right)): left == right
         case (.transfer(let left), .transfer(let right)): left == right
         case (.twoPhase(let left), .twoPhase(let right)): left == right
-        case (.removeExpired(let left), .removeExpired(let right)), (.watchAbsent(let left), .watchAbsent(let right)): left == right
+        case (.removeExpired(let a, let b), .removeExpired(let c, let d)): (a, b) == (c, d)
+        case (.cancel(let left), .cancel(let right)): left == right
+        case (.watchAbsent(let left), .watchAbsent(let right)): left == right
         case (.openSession(let left), .openSession(let right)): left == right
         case (.compareTables(let a, let b), .compareTables(let c, let d)), (.compareRows(let a, let b), .compareRows(let c, let d)):
             (a, b) == (c, d)

@@ -27,7 +27,13 @@ package struct Procedure: Hashable, Sendable {
     /// Stands for the reply of a procedure whose writes have found no room. Any other reply has at least one byte.
     package static let diskFullReply: Bytes = []
     /// The reply of a procedure that has needed a key of another shard, and so has done nothing. Its node runs it across shards instead.
-    package static let needsOtherShardReply: Bytes = Bytes("-CROSSSHARD the script uses keys of several shards: nothing was written\r\n".utf8)
+    package static let needsOtherShardReply: Bytes = Bytes(
+        "-CROSSSHARD the script uses keys of several shards: nothing was written\r\n".utf8)
+
+    package static let killedText: String = "ERR Error running script: Script killed by user with SCRIPT KILL: nothing was written"
+
+    /// A `ProcedureReply` without notes.
+    package static func reply(error: String) -> Bytes { [0] + "-\(error)\r\n".utf8 }
 
     /// What the client has watched.
     package let watched: [WatchedKey]
@@ -66,6 +72,9 @@ package struct Procedure: Hashable, Sendable {
         self.keys = keys
         self.position = position
     }
+
+    /// The hash of its script, or the name of its function. Nil for a transaction.
+    package var name: Bytes? { isTransaction ? nil : requests.first?.dropFirst().first }
 
     /// What a leader is sent first. If it lacks a script, it refuses, and the next attempt has the sources.
     package var firstAttempt: Procedure {

@@ -10,6 +10,10 @@ package enum ServiceMessage: Hashable, Sendable {
     case outcome(session: SessionID, sequence: UInt64, Outcome)
     /// The sender of this message did not propose the command.
     case refused(session: SessionID, sequence: UInt64, Refusal)
+    /// The leader has the command, which waits there. Later commands of other connections pass it.
+    case waiting(session: SessionID, sequence: UInt64)
+    /// The group has reached this feature level. For nodes without a replica.
+    case level(UInt16)
     case query(token: UInt64, Query)
     case answer(token: UInt64, Outcome)
     case queryRefused(token: UInt64, Refusal)
@@ -50,6 +54,14 @@ extension ServiceMessage {
         switch self {
         case .outcome, .answer, .refused(_, _, .busy), .refused(_, _, .diskFull): true
         default: false
+        }
+    }
+
+    /// The feature level that its receiver has to support. An older program would end the stream at it, and does without it.
+    package var neededLevel: UInt16 {
+        switch self {
+        case .waiting, .level: 4
+        default: 1
         }
     }
 

@@ -8,7 +8,8 @@ package struct SessionCommand: Hashable, Sendable {
     package let sequence: UInt64
     /// The client has its answers to all sequences below this one, so their outcomes may be forgotten.
     package let answeredBelow: UInt64
-    /// The sequence that was sent just before this one; 0 if everything before has been answered. A new leader may find this command in the
+    /// The sequence of the command that has to come before this one, or 0. From feature level 4 on that is the last unanswered command of the
+    /// same connection, and before that of the whole session. A new leader may find this command in the
     /// log of an earlier leader, without the one before it. Then this command is not applied.
     package let previous: UInt64
     package let mutation: Mutation
@@ -212,6 +213,7 @@ extension SessionCommand: ByteForm {
 
     /// Nil for the kind of a client's write.
     private static func hasTimeAndSteps(ownKind kind: UInt8) -> Bool? {
-        hasAnswerLimit(kind: kind) ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired || $0 == .resetClock }
+        hasAnswerLimit(kind: kind)
+            ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired || $0 == .skippingRemoval || $0 == .resetClock }
     }
 }

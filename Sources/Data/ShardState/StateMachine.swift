@@ -40,7 +40,8 @@ package struct StateMachine: Hashable, Sendable {
 
     /// `stamp` is the log entry's, in milliseconds. A command that has been applied before changes nothing, and has the same outcome.
     package mutating func apply<Base: Rows>(
-        _ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void = { _, _ in }
+        _ command: SessionCommand, slot: UInt64, stamp: UInt64, to rows: inout Base,
+        report: (ApplyEvent, inout Base) throws -> Void = { _, _ in }
     ) throws -> Outcome {
         rows.advance(to: clockOffset.shardTime(of: command.time))
         if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
@@ -54,7 +55,7 @@ package struct StateMachine: Hashable, Sendable {
             }
             try step(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
             return .done
-        case .removeExpired(let keys): return try removeExpired(keys, command, slot: slot, on: &rows)
+        case .removeExpired(let keys, let skipsUsed): return try removeExpired(keys, skipsUsed: skipsUsed, command, slot: slot, on: &rows)
         case .transfer(.claim): return try interpreter.perform(command, slot: slot, on: &rows)
         case .twoPhase(let step):
             return try participate(Participant(step: step, command: command, slot: slot), stamp: stamp, on: &rows, report: report)
@@ -65,6 +66,9 @@ package struct StateMachine: Hashable, Sendable {
         case .fresh(let index):
             interpreter.noteArrival(of: command.mutation)
             if case .transfer(let transfer) = command.mutation { try refuseLockRequests(for: transfer, stamp: stamp, &rows, report) }
+            if case .cancel(let ids) = command.mutation {
+                try refuse(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
+            }
             let outcome = try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
             sessions.keep(outcome, of: command, at: index)
             return outcome
@@ -101,14 +105,22 @@ package struct StateMachine: Hashable, Sendable {
         guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
         // After a conflict a coordinator would come back at once, and lock more.
         let outcome: Outcome = Vote.outdated(floor: deferred.parts.floor).outcome
-        var kept: [DeferredOutcomes.Kept] = []
-        for (id, request) in deferred.takeLockRequests(in: keys) {
-            try report(.finished(request.command.id, outcome), &rows)
-            // This wakes the reads that have waited behind it.
-            try report(.part(id, deferred.parts[id]?.open), &rows)
-            kept.append(.init(outcome, of: request.command.id, slot: request.slot, stamp: stamp))
+        try refuse(deferred.takeLockRequests(in: keys), with: outcome, stamp: stamp, &rows, report)
+    }
+
+    /// The commands have waited, and have been taken out before they began.
+    private mutating func refuse<Base: Rows>(
+        _ commands: [DeferredCommand], with outcome: Outcome, stamp: UInt64, _ rows: inout Base,
+        _ report: (ApplyEvent, inout Base) throws -> Void
+    ) throws {
+        for refused in commands {
+            try report(.finished(refused.command.id, outcome), &rows)
+            // This wakes the reads that have waited behind a request for locks.
+            if case .twoPhase(let step) = refused.command.mutation, let id = step.id {
+                try report(.part(id, deferred.parts[id]?.open), &rows)
+            }
         }
-        deferred.outcomes.add(kept)
+        deferred.outcomes.add(commands.map { .init(outcome, of: $0.command.id, slot: $0.slot, stamp: stamp) })
     }
 
     private func obstacle(to command: TransferCommand) -> CommandFailure? {
@@ -134,8 +146,9 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
-    /// Only the keys that deferred commands use wait for them.
-    private mutating func removeExpired(_ keys: [Key], _ command: SessionCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome
+    /// Below feature level 4, the keys that are in use wait together. So one that stays locked holds up the others.
+    private mutating func removeExpired(_ keys: [Key], skipsUsed: Bool, _ command: SessionCommand, slot: UInt64, on rows: inout some Rows)
+        throws -> Outcome
     {
         func removal(_ keys: [Key]) -> SessionCommand {
             SessionCommand(
@@ -144,7 +157,9 @@ package struct StateMachine: Hashable, Sendable {
         }
         let (used, limit) = (keys.filter(deferred.use), command.workMax.map { WorkLimit(Int($0)) })
         guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
-        _ = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
+        let outcome: Outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
+        // The leader counts the entries that are not answered `done`.
+        if skipsUsed { return outcome == .done ? .integer(0) : outcome }
         deferred.add(DeferredCommand(removal(used), slot: slot, CommandProgress(time: rows.time)))
         return .failed(.deferred)
     }
@@ -174,7 +189,8 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     private mutating func step<Base: Rows>(
-        workMax: UInt16, continuesOne: Bool, slot: UInt64, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
+        workMax: UInt16, continuesOne: Bool, slot: UInt64, stamp: UInt64, on rows: inout Base,
+        report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         let workMax: Int = max(Int(workMax), 1)
         var (kept, room) = ([DeferredOutcomes.Kept](), 0)

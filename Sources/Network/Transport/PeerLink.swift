@@ -96,7 +96,8 @@ final class PeerLink {
     }
 
     func send(_ body: ServiceMessage, shard: ShardID) {
-        guard let body = codec.supportedLevel(of: peer) >= .v3 ? body : body.forEarlierRelease else { return }
+        let level: FeatureLevel = codec.supportedLevel(of: peer)
+        guard level.rawValue >= body.neededLevel, let body = level >= .v3 ? body : body.forEarlierRelease else { return }
         connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(body, shard: shard, version: $1) }
     }
 

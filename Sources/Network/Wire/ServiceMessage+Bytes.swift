@@ -9,6 +9,8 @@ import ShardState
 ///     propose       session u64, sequence u64, previous u64, length u32, command (the byte form of `SessionCommand`)
 ///     outcome       session u64, sequence u64, then the byte form of `Outcome` to the section's end
 ///     refused       session u64, sequence u64, reason u8 (1 not leader, 2 busy, 3 disk full), and for 1: leader node u16, 0 if none is known
+///     waiting       session u64, sequence u64; like level, it exists from version 5 on
+///     level         the feature level u16
 ///     query         token u64, then the byte form of `Query` to the section's end
 ///     answer        token u64, then the byte form of `Outcome` to the section's end
 ///     queryRefused  token u64, then as in refused
@@ -43,6 +45,8 @@ enum ServiceKind: UInt8 {
     case changesWanted = 47
     case changes = 48
     case logStartWanted = 49
+    case waiting = 50
+    case level = 51
 }
 
 extension ServiceMessage {
@@ -51,6 +55,8 @@ extension ServiceMessage {
         case .propose: .propose
         case .outcome: .outcome
         case .refused: .refused
+        case .waiting: .waiting
+        case .level: .level
         case .query: .query
         case .answer: .answer
         case .queryRefused: .queryRefused
@@ -79,6 +85,8 @@ extension ServiceMessage {
         case .refused(let session, let sequence, let reason):
             bytes.writeMultipleIntegers(session.rawValue, sequence, endianness: .little)
             reason.write(to: &bytes)
+        case .waiting(let session, let sequence): bytes.writeMultipleIntegers(session.rawValue, sequence, endianness: .little)
+        case .level(let level): bytes.writeLittle(level)
         case .query(let token, let query):
             bytes.writeLittle(token)
             bytes.writeBytes(query.bytes)
@@ -122,6 +130,8 @@ extension ServiceMessage {
         case .refused:
             self = .refused(
                 session: SessionID(rawValue: try reader.integer()), sequence: try reader.integer(), try Refusal(from: &reader))
+        case .waiting: self = .waiting(session: SessionID(rawValue: try reader.integer()), sequence: try reader.integer())
+        case .level: self = .level(try reader.integer())
         case .query: self = .query(token: try reader.integer(), try reader.rest("query", Query.init(bytes:)))
         case .answer: self = .answer(token: try reader.integer(), try reader.rest("outcome", Outcome.init(bytes:)))
         case .queryRefused: self = .queryRefused(token: try reader.integer(), try Refusal(from: &reader))

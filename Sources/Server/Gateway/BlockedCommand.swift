@@ -30,6 +30,7 @@ final class BlockedCommand {
     private let gateway: Gateway
     private let timeoutMilliseconds: Int64
     private let completion: (Result<ServiceReply, RequestError>) -> Void
+    private var connection: ConnectionID = .node
     private var command: Command
     private var wait: AwaitElements
     private var deadline: Scheduled<Void>?
@@ -61,6 +62,7 @@ final class BlockedCommand {
     }
 
     func begin(for client: ClientState) {
+        connection = client.connection
         // No timer of the event loop takes more.
         if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
             deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
@@ -141,7 +143,7 @@ final class BlockedCommand {
     private func perform() {
         guard !isOver, !isPerforming else { return }
         isPerforming = true
-        gateway.service.execute(.command(command)) { [self] reply in
+        gateway.service.execute(.command(command), connection: connection) { [self] reply in
             isPerforming = false
             if hasLeft { return giveBack(reply) }
             guard reply == .outcome(Self.nothing) || reply == .outcome(.value(nil)) else {
@@ -193,6 +195,6 @@ final class BlockedCommand {
     /// Puts back what was taken for a client that has disconnected.
     private func giveBack(_ reply: ServiceReply) {
         guard case .outcome(let outcome) = reply, let push = command.write?.operation.undoing(outcome) else { return }
-        gateway.service.execute(.command(.mutation(.write(push)))) { _ in }
+        gateway.service.execute(.command(.mutation(.write(push))), connection: connection) { _ in }
     }
 }

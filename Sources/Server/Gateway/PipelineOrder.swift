@@ -11,7 +11,7 @@ import ShardState
 import Synchronization
 
 /// Keeps the order of one connection's pipeline without waiting between its commands (docs/internals/pipelines.md). Reads and procedures
-/// that stand among writes travel in the writes' session, whose order the log keeps.
+/// that stand among writes travel in the writes' session, and each names the one before it.
 ///
 /// The way of a command depends on what follows it. So it is held until a write comes, or until the input has no more requests.
 final class PipelineOrder {
@@ -42,6 +42,8 @@ final class PipelineOrder {
     init(_ handler: ClientHandler) { self.handler = handler }
 
     private var service: any CommandService { handler.gateway.service }
+
+    private var connection: ConnectionID { handler.client?.connection ?? .node }
 
     /// Whether writes are under way, or will be once the held procedures are sent.
     private var hasWrites: Bool {
@@ -103,7 +105,7 @@ final class PipelineOrder {
             crossShard.append((command, completion))
             handler.routed(sequence, to: nil)
         } else {
-            handler.routed(sequence, to: service.execute(request, completion: completion))
+            handler.routed(sequence, to: service.execute(request, connection: connection, completion: completion))
         }
     }
 
@@ -111,7 +113,7 @@ final class PipelineOrder {
     func releaseCrossShard() {
         guard !crossShard.isEmpty, handler.flow.underway == crossShard.count else { return }
         hasCrossShard = crossShard.contains { !service.isPlainRead($0.command) }
-        service.execute(inOrder: exchange(&crossShard, with: []))
+        service.execute(inOrder: exchange(&crossShard, with: []), connection: connection)
     }
 
     /// The procedure has begun in the connection's flow.
@@ -155,7 +157,9 @@ final class PipelineOrder {
         guard handler.flow.underway == reads.count else { return reads.count <= Self.readsOfEntryMax ? willWrite() : () }
         handler.flow.kind = .query
         for (query, sequence) in exchange(&reads, with: []) {
-            let shard = service.execute(.command(.query(query))) { [handler] in handler.completed(sequence, $0, isQuery: true) }
+            let shard = service.execute(.command(.query(query)), connection: connection) { [handler] in
+                handler.completed(sequence, $0, isQuery: true)
+            }
             handler.routed(sequence, to: shard)
         }
     }
@@ -184,7 +188,7 @@ final class PipelineOrder {
     private func send(_ request: ServiceRequest, _ procedure: Procedure, _ sequence: Int) {
         let (handler, gateway) = (handler, handler.gateway)
         gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
-        let shard = service.execute(request) { reply in
+        let shard = service.execute(request, connection: connection) { reply in
             gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
             Self.finish(reply, of: procedure, sequence, handler)
         }
@@ -223,7 +227,7 @@ final class PipelineOrder {
     private func log(_ reads: [(query: Query, sequence: Int)]) {
         let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
         loggedReadCount += reads.count
-        let shard = service.execute(.command(.mutation(.transaction(transaction)))) { [handler] reply in
+        let shard = service.execute(.command(.mutation(.transaction(transaction))), connection: connection) { [handler] reply in
             handler.order.loggedReadCount -= reads.count
             for (index, read) in reads.enumerated() {
                 var own = reply.ofLoggedRead

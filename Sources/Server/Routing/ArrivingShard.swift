@@ -42,7 +42,7 @@ final class ArrivingShard: CommandExecutor {
     var featureLevel: UInt16 { min(own().featureLevel, route.server.featureLevel) }
     var hasTable: Bool { own().hasTable && route.server.hasTable }
 
-    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
         // The shard shows no keys before it serves them, and the former one leaves out those that it has handed over. The replicas here may disagree
         // on that for a moment, and both leave the keys out.
@@ -65,7 +65,7 @@ final class ArrivingShard: CommandExecutor {
                     route.server.execute(command, isLocal: isLocal, completion: completion)
                 }
             }
-        default: (isLocal ? localRoute : route).execute(command, completion: completion)
+        default: (isLocal ? localRoute : route).execute(command, of: connection, completion: completion)
         }
     }
 

@@ -6,18 +6,19 @@ package import ShardState
 /// Serves a gateway: takes any command for any keys, finds the shard and its leader, retries, and answers once. Confined to one thread, the
 /// gateway's event loop.
 package protocol CommandService: AnyObject {
-    /// `completion` is called exactly once, on the same thread, perhaps before this returns.
-
-    /// Returns the ordinal of the command's shard; nil if it concerns several or none.
-    @discardableResult func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int?
+    /// `completion` is called exactly once, on the same thread, perhaps before this returns. Returns the ordinal of the command's shard; nil if it concerns several or none.
+    @discardableResult func execute(_ request: ServiceRequest, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
+        -> Int?
     /// Takes neighbouring reads, or neighbouring writes, of one pipeline. None overtakes an earlier one in a shard that both use.
-    func execute(inOrder commands: [PipelinedCommand])
+    func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
     /// What `CommandExecutor.answerAtOnce` gives for the command's shard, and that shard's ordinal.
     func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     func placement(of keys: [Key]) -> KeyPlacement
     var transactionCounts: TransactionCounts { get }
+    /// What waits in this event loop's coordinator and shards.
+    var waits: [Wait] { get }
     /// A feature level that the shard of this key is known to have reached; 0 if this node knows none. Without a key, that of the first shard.
     func featureLevel(of key: [UInt8]?) -> UInt16
     /// `CommandExecutor.hasTable` for the shard of this key.
@@ -36,12 +37,18 @@ package protocol CommandService: AnyObject {
 extension CommandService {
     package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
+    package var waits: [Wait] { [] }
+
+    /// For a request of the node itself.
+    @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
+        execute(request, connection: .node, completion: completion)
+    }
 
     /// Without a coordinator, each shard gets the commands in their order.
-    package func execute(inOrder commands: [PipelinedCommand]) { executeEach(commands) }
+    package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) { executeEach(commands, connection: connection) }
 
-    func executeEach(_ commands: [PipelinedCommand]) {
-        for (command, completion) in commands { execute(.command(command), completion: completion) }
+    func executeEach(_ commands: [PipelinedCommand], connection: ConnectionID) {
+        for (command, completion) in commands { execute(.command(command), connection: connection, completion: completion) }
     }
 
     /// Whether the command only reads, and needs no coordinator.

@@ -4,11 +4,20 @@ import Replica
 import ShardState
 
 /// A client's writes that have their place in the log, and whose outcomes come later. They have left their session's window, so that the
-/// writes behind them go on. They time out only if the leader does not confirm them for that long.
+/// writes behind them go on.
 struct DeferredWrites {
     typealias Completion = (ServiceReply) -> Void
 
-    private var writes: [CommandID: (completion: Completion, deadline: Instant)] = [:]
+    private struct Write {
+        let pending: PendingWrite
+        let since: Instant
+        /// The write counts as lost unless the leader confirms it before this.
+        var confirmedUntil: Instant
+        /// When its shard is next asked to cancel it.
+        var overdueAt: Instant
+    }
+
+    private var writes: [CommandID: Write] = [:]
     private let timeout: TimeSpan
     /// When the leader is next asked for them.
     private(set) var deadline: Instant = .distantFuture
@@ -18,28 +27,39 @@ struct DeferredWrites {
     var count: Int { writes.count }
     private var interval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
 
-    mutating func add(_ id: CommandID, at now: Instant, completion: @escaping Completion) {
-        writes[id] = (completion, now + timeout)
+    func waits(at now: Instant) -> [Wait] {
+        writes.values.map { write in
+            let connection: ConnectionID? = write.pending.connection.isClient ? write.pending.connection : nil
+            return Wait(.log, for: .locks, age: now - write.since, key: write.pending.mutation.keys.all.first, connection: connection)
+        }
+    }
+
+    mutating func add(_ write: PendingWrite, as id: CommandID, at now: Instant) {
+        writes[id] = Write(pending: write, since: now, confirmedUntil: now + timeout, overdueAt: now + timeout)
         deadline = min(deadline, now + interval)
     }
 
     /// Returns the completion that has to get the outcome, if it is the write's final one.
     mutating func received(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {
         switch outcome {
-        case .failed(.deferred): writes[id]?.deadline = now + timeout
+        case .failed(.deferred): writes[id]?.confirmedUntil = now + timeout
         // These are about a copy of the command.
         case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
-        default: return writes.removeValue(forKey: id)?.completion
+        default: return writes.removeValue(forKey: id)?.pending.completion
         }
         return nil
     }
 
-    /// Call it at the deadline. Returns the writes to ask for, and the completions of those that have timed out.
-    mutating func review(at now: Instant) -> (open: [CommandID], overdue: [Completion]) {
-        let ids = writes.keys.sorted()
-        let overdue = ids.filter { writes[$0]?.deadline ?? now <= now }.compactMap { writes.removeValue(forKey: $0)?.completion }
+    /// Call it at the deadline. Returns the writes to ask for, those to cancel, and the completions of those that are lost.
+    mutating func review(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
+        let ids: [CommandID] = writes.keys.sorted()
+        let lost: [Completion] = ids.filter { writes[$0]?.confirmedUntil ?? now <= now }.compactMap {
+            writes.removeValue(forKey: $0)?.pending.completion
+        }
+        let overdue: [CommandID] = ids.filter { writes[$0]?.overdueAt ?? .distantFuture <= now }
+        for id in overdue { writes[id]?.overdueAt = now + timeout }
         deadline = writes.isEmpty ? .distantFuture : now + interval
-        return (ids.filter { writes[$0] != nil }, overdue)
+        return (ids.filter { writes[$0] != nil }, overdue, lost)
     }
 }
 

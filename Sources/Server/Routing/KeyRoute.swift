@@ -17,6 +17,7 @@ final class KeyRoute {
 
     private struct Request {
         let command: Command
+        let connection: ConnectionID
         let completion: (ServiceReply) -> Void
         /// Ascends in the order of arrival.
         let number: UInt64
@@ -91,15 +92,15 @@ final class KeyRoute {
 
     /// Answers once a shard serves the keys, after all earlier commands.
     func locate(completion: @escaping (ServiceReply) -> Void) {
-        execute(.query(.read(CountExisting(keys: [firstKey]))), completion: completion)
+        execute(.query(.read(CountExisting(keys: [firstKey]))), of: .node, completion: completion)
     }
 
-    func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
-        if isDirect { return server.execute(command, isLocal: isLocal, completion: completion) }
+    func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        if isDirect { return server.execute(command, isLocal: isLocal, connection: connection, completion: completion) }
         let now = clock.now()
         if isIdle, now >= trustedUntil { location = nil }
         lastNumber += 1
-        waiting.append(Request(command: command, completion: completion, number: lastNumber, arrivedAt: now))
+        waiting.append(Request(command: command, connection: connection, completion: completion, number: lastNumber, arrivedAt: now))
         proceed()
     }
 
@@ -115,7 +116,7 @@ final class KeyRoute {
                 return
             } else if hasArrived {
                 let request = waiting.removeFirst()
-                server.execute(request.command, isLocal: isLocal, completion: request.completion)
+                server.execute(request.command, isLocal: isLocal, connection: request.connection, completion: request.completion)
             } else if let holder = holders.lastIndex(where: { !$0.isAsked }) {
                 ask(holder)
             } else {
@@ -130,7 +131,9 @@ final class KeyRoute {
         // No transfer has changed since the refusal, so it was about other keys: a script may use any.
         guard request.refusedAt != location else { return request.completion(.keysElsewhere) }
         inFlightCount += 1
-        holders[location.holder].executor().execute(request.command, isLocal: isLocal) { [self] in answered(request, $0, at: location) }
+        holders[location.holder].executor().execute(request.command, isLocal: isLocal, connection: request.connection) { [self] in
+            answered(request, $0, at: location)
+        }
     }
 
     private func answered(_ request: Request, _ reply: ServiceReply, at asked: Location) {

@@ -112,7 +112,7 @@ private final class RemovedShard: CommandExecutor {
     var featureLevel: UInt16 { 0 }
     var hasTable: Bool { false }
 
-    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
         case .mutation(.twoPhase(let step)) where !step.takesLocks: completion(.outcome(.done))
         case .query(.transfers): completion(.failed(.unavailable("the shard has been removed: nothing happened")))

@@ -7,6 +7,7 @@ import ShardState
 
 final class PendingWrite {
     let mutation: Mutation
+    let connection: ConnectionID
     let deadline: Instant
     /// The number of times that a leader was sent this write and has not refused it. Above 0 the write may have been applied.
     var openAttempts: Int = 0
@@ -14,10 +15,17 @@ final class PendingWrite {
     /// As it was last sent.
     var byteCount: Int = 0
     var sentAt: Instant = .zero
+    /// The write of the same connection that it has named as its predecessor, or 0. Nil if it has named the session's.
+    var predecessor: UInt64?
+    /// The leader has said during this run that the write waits there.
+    var isWaiting: Bool = false
+    /// One of its attempts has found its session expired.
+    var hasLostSession: Bool = false
     let completion: ShardClient.Completion?
 
-    init(mutation: Mutation, deadline: Instant, completion: ShardClient.Completion?) {
+    init(mutation: Mutation, connection: ConnectionID = .node, deadline: Instant, completion: ShardClient.Completion?) {
         self.mutation = mutation
+        self.connection = connection
         self.deadline = deadline
         self.completion = completion
     }

@@ -47,7 +47,7 @@ package final class RemoteShard {
         case .outcome, .answer, .answerTooLarge:
             leader = node
             clients.received(message, from: node)
-        case .refused, .queryRefused, .changes: clients.received(message, from: node)
+        case .refused, .waiting, .level, .queryRefused, .changes: clients.received(message, from: node)
         case .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted: break
         }
         timing.requestIteration()
@@ -72,10 +72,11 @@ package final class RemoteShard {
 
 extension RemoteShard: CommandExecutor {
     package var featureLevel: UInt16 { 0 }
+    package var waits: [Wait] { clients.waits }
 
     /// The leader's answer is never older than one from a table here would be.
-    package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
-        clients.execute(command, completion: completion)
+    package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        clients.execute(command, of: connection, completion: completion)
         timing.requestIteration()
     }
 

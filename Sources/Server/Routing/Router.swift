@@ -88,6 +88,17 @@ package final class Router: CommandService {
 
     package var transactionCounts: TransactionCounts { coordinator?.counts ?? TransactionCounts() }
 
+    package var waits: [Wait] {
+        let inShards: [Wait] = cluster.shards.flatMap { shard in
+            (routes.shards[shard.id]?.waits ?? []).map { wait in
+                var named: Wait = wait
+                named.shard = shard.name
+                return named
+            }
+        }
+        return (coordinator?.waits ?? []) + inShards
+    }
+
     func layout() -> ShardLayout { ShardLayout(cluster, routes: routes.routes) }
 
     /// How long a command waits for keys that are being handed over.
@@ -111,12 +122,14 @@ package final class Router: CommandService {
 
     func executor(ofGroup ordinal: Int) -> any CommandExecutor { (ordinal == shardCount ? map : nil) ?? lanes[ordinal] }
 
-    @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
+    @discardableResult package func execute(
+        _ request: ServiceRequest, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
+    ) -> Int? {
         switch request {
-        case .command(let command): return route(command, isLocal: false, completion: completion)
+        case .command(let command): return route(command, isLocal: false, connection, completion: completion)
         case .needsOtherShard(let procedure):
-            coordinate(.mutation(.procedure(procedure)), completion) { completion(.failed(.needsOtherShardBelowLevel)) }
-        case .localQuery(let query): return route(.query(query), isLocal: true, completion: completion)
+            coordinate(.mutation(.procedure(procedure)), connection, completion) { completion(.failed(.needsOtherShardBelowLevel)) }
+        case .localQuery(let query): return route(.query(query), isLocal: true, connection, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
             scan(from: ScanCursor(rawValue: cursor), isLocal: isLocal, completion: completion) {
                 .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database)
@@ -129,9 +142,9 @@ package final class Router: CommandService {
         return nil
     }
 
-    package func execute(inOrder commands: [PipelinedCommand]) {
-        guard commands.count > 1, let coordinator else { return executeEach(commands) }
-        PipelineRun(commands, self, coordinator).advance()
+    package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) {
+        guard commands.count > 1, let coordinator else { return executeEach(commands, connection: connection) }
+        PipelineRun(commands, of: connection, self, coordinator).advance()
     }
 
     package func placement(of keys: [Key]) -> KeyPlacement {
@@ -188,46 +201,52 @@ package final class Router: CommandService {
         describer.info(completion: completion)
     }
 
-    private func route(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) -> Int? {
+    private func route(_ command: Command, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) -> Int?
+    {
         switch command.keys {
         case .one(let key):
             guard let ordinal = cluster.ordinal(owning: key) else {
                 completion(.failed(noShard(key)))
                 return nil
             }
-            lanes[routes.lane(of: key, ordinal: ordinal, isLocal: isLocal)].execute(command, isLocal: isLocal, completion: completion)
+            lanes[routes.lane(of: key, ordinal: ordinal, isLocal: isLocal)].execute(
+                command, isLocal: isLocal, connection: connection, completion: completion)
             return ordinal
-        case .several(let keys): return route(command, keys: keys, isLocal: isLocal, completion: completion)
+        case .several(let keys): return route(command, keys: keys, isLocal: isLocal, connection, completion: completion)
         case .none:
             if case .mutation(let mutation) = command, mutation.isClusterWide {
-                change(mutation, completion: completion)
+                change(mutation, connection, completion: completion)
             } else if shardCount > 1, command.flushesInTransaction {
-                coordinate(command, completion) { completion(.failed(.allKeysBelowLevel)) }
+                coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
             } else {
                 // Keyless commands have requests of their own. One that still comes this way goes to the first shard.
-                execute(command, at: 0, isLocal: isLocal, completion: completion)
+                execute(command, at: 0, isLocal: isLocal, connection: connection, completion: completion)
             }
         }
         return nil
     }
 
-    private func change(_ mutation: Mutation, completion: @escaping (ServiceReply) -> Void) {
-        let inEachShard: () -> Void = { [self] in
-            ClusterWideChange(
-                mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: routes.known, completion: completion
-            )
-            .begin()
+    private func change(_ mutation: Mutation, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        let inEachShard: (@escaping (ServiceReply) -> Void) -> Void = { [self] done in
+            ClusterWideChange(mutation, cluster: cluster, timeMax: handOverMax, clock: clock, executor: routes.known, completion: done)
+                .begin()
         }
-        guard mutation.isFlush, 2...Self.flushedTogetherMax ~= shardCount else { return inEachShard() }
-        coordinate(.mutation(mutation), completion, orBelowLevel: inEachShard)
+        guard shardCount > 1, let coordinator else { return inEachShard(completion) }
+        guard mutation.isFlush else { return ExclusiveChange(coordinator, connection, change: inEachShard, completion: completion).begin() }
+        guard shardCount <= Self.flushedTogetherMax else { return inEachShard(completion) }
+        coordinate(.mutation(mutation), connection, completion) { inEachShard(completion) }
     }
 
-    private func coordinate(_ command: Command, _ completion: @escaping (ServiceReply) -> Void, orBelowLevel: @escaping () -> Void) {
+    private func coordinate(
+        _ command: Command, _ connection: ConnectionID, _ completion: @escaping (ServiceReply) -> Void, orBelowLevel: @escaping () -> Void
+    ) {
         guard let coordinator else { return orBelowLevel() }
-        coordinator.execute(command) { reply in if reply == .belowLevel { orBelowLevel() } else { completion(reply) } }
+        coordinator.execute(command, of: connection) { reply in if reply == .belowLevel { orBelowLevel() } else { completion(reply) } }
     }
 
-    private func route(_ command: Command, keys: [[UInt8]], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) -> Int? {
+    private func route(
+        _ command: Command, keys: [[UInt8]], isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
+    ) -> Int? {
         var ordinals: [Int] = []
         ordinals.reserveCapacity(keys.count)
         for key in keys {
@@ -238,11 +257,11 @@ package final class Router: CommandService {
             ordinals.append(lane)
         }
         if shardCount > 1, command.flushesInTransaction {
-            coordinate(command, completion) { completion(.failed(.allKeysBelowLevel)) }
+            coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
         } else if let other = ordinals.firstIndex(where: { $0 != ordinals[0] }) {
-            span(command, keys, ordinals, other: other, isLocal: isLocal, completion: completion)
+            span(command, keys, ordinals, other: other, isLocal: isLocal, connection, completion: completion)
         } else {
-            execute(command, at: ordinals.first ?? 0, isLocal: isLocal, completion: completion)
+            execute(command, at: ordinals.first ?? 0, isLocal: isLocal, connection: connection, completion: completion)
             return ordinals.first.flatMap { $0 < shardCount ? $0 : nil }
         }
         return nil
@@ -250,7 +269,8 @@ package final class Router: CommandService {
 
     /// The key at `other` lies in another shard than the first.
     private func span(
-        _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void
+        _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, _ connection: ConnectionID,
+        completion: @escaping (ServiceReply) -> Void
     ) {
         let (cluster, executors): (ClusterDescription, [any CommandExecutor]) = (cluster, lanes)
         if let wait = FanOutWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
@@ -258,7 +278,7 @@ package final class Router: CommandService {
         // `WATCH` need not begin for all keys at once. After `READONLY` each shard stands by itself.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
         if isWatch || isLocal, let split = split() { return split.execute(at: executors, isLocal: isLocal, completion: completion) }
-        coordinate(command, completion) {
+        coordinate(command, connection, completion) {
             if let split = split() { return split.execute(at: executors, isLocal: false, completion: completion) }
             let names: [String] = [0, other].map {
                 "\(KeyText.quoted(Database.name(of: keys[$0]))) is in \(cluster.ordinal(owning: keys[$0]).map { cluster.shards[$0].name } ?? "")"
@@ -267,25 +287,31 @@ package final class Router: CommandService {
         }
     }
 
-    private func execute(_ command: Command, at ordinal: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    private func execute(
+        _ command: Command, at ordinal: Int, isLocal: Bool, connection: ConnectionID = .node, completion: @escaping (ServiceReply) -> Void
+    ) {
         let executor = lanes[ordinal]
-        if case .mutation(.procedure(let procedure)) = command { return run(procedure, at: ordinal, completion: completion) }
-        guard command.concernsAllKeys else { return executor.execute(command, isLocal: isLocal, completion: completion) }
-        guard isLocal else { return execute(onAllKeys: command, at: ordinal, isLocal: false, completion: completion) }
+        if case .mutation(.procedure(let procedure)) = command { return run(procedure, at: ordinal, connection, completion: completion) }
+        guard command.concernsAllKeys else {
+            return executor.execute(command, isLocal: isLocal, connection: connection, completion: completion)
+        }
+        guard isLocal else { return execute(onAllKeys: command, at: ordinal, isLocal: false, connection, completion: completion) }
         // The replicas here may disagree on a hand-over for a moment, and both leave the keys out.
         let shard: ShardID = cluster.shards[ordinal].id
         routes.locateMergedKeys(of: ordinal) { [self] failure in
             guard failure == nil, let ordinal = cluster.shards.firstIndex(where: { $0.id == shard }) else {
                 return completion(failure ?? .keysElsewhere)
             }
-            execute(onAllKeys: command, at: ordinal, isLocal: true, completion: completion)
+            execute(onAllKeys: command, at: ordinal, isLocal: true, connection, completion: completion)
         }
     }
 
     /// A shard leaves out the keys that it has handed over. So this node has to know the shards that have received them.
-    private func execute(onAllKeys command: Command, at ordinal: Int, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    private func execute(
+        onAllKeys command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
+    ) {
         let executor: any CommandExecutor = lanes[ordinal]
-        executor.execute(command, isLocal: isLocal) { [shard = cluster.shards[ordinal]] reply in
+        executor.execute(command, isLocal: isLocal, connection: connection) { [shard = cluster.shards[ordinal]] reply in
             if case .outcome(.page(next: 1..., _)) = reply { return completion(reply) }
             guard case .outcome = reply, !reply.isDefiniteFailure else { return completion(reply) }
             let hasWritten = if case .mutation = command { true } else { false }
@@ -297,9 +323,10 @@ package final class Router: CommandService {
     }
 
     /// A shard refuses a script that uses any key which has moved. Another attempt helps only if the keys that the script names are among them.
-    private func run(_ procedure: Procedure, at ordinal: Int, completion: @escaping (ServiceReply) -> Void) {
+    private func run(_ procedure: Procedure, at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let (executor, named) = (lanes[ordinal], procedure.keys)
-        executor.execute(.mutation(.procedure(procedure)), isLocal: false) { [hasMerges = cluster.history.hasMerges] reply in
+        executor.execute(.mutation(.procedure(procedure)), isLocal: false, connection: connection) {
+            [hasMerges = cluster.history.hasMerges] reply in
             guard reply == .keysElsewhere else { return completion(reply) }
             // Merges need the feature level at which the coordinator finds any key.
             guard !hasMerges else { return completion(.needsOtherShard) }

@@ -7,20 +7,39 @@ internal import Sharding
 
 /// One node's client of one shard. It keeps a session, finds the leader, retries, and answers each command exactly once.
 ///
-/// The session's commands travel in runs. Each command names the one sent before it, so a leader takes them in order or not at all. When an
-/// answer is overdue, or the leader changes, the client starts a new run from the lowest unanswered command. Commands that have already
-/// been applied are answered from the outcomes that the session keeps.
+/// When an answer is overdue, or the leader changes, the client starts a new `SessionRun` from the lowest unanswered command. Commands that
+/// have already been applied are answered from the outcomes that the session keeps.
 final class ShardClient {
     /// The delay before a retry after a refusal.
     private static let retryDelay = TimeSpan.milliseconds(10)
-    /// Retries go to a node for this long after it has answered as the leader. Even a leader refuses the writes behind one that it has not taken.
-    private static let leaderMemory = TimeSpan.milliseconds(100)
+
+    private enum Session {
+        case none
+        /// Only the command that opens it is sent.
+        case opening(SessionID)
+        case open(SessionID)
+        /// The writes that were sent get until this moment to be refused one by one. Nothing is sent meanwhile.
+        case expired(SessionID, until: Instant)
+
+        var id: SessionID? {
+            switch self {
+            case .none: nil
+            case .opening(let id), .open(let id), .expired(let id, _): id
+            }
+        }
+
+        var isOpen: Bool { if case .open = self { true } else { false } }
+    }
+
     /// How long the client waits for an answer before it sends again.
     private let resendDelay: TimeSpan
 
     private let node: NodeID
-    /// The other nodes, those that should have replicas first.
-    var peers: [NodeID]
+    private var search: LeaderSearch
+    /// A level that the group is known to have reached.
+    var featureLevel: FeatureLevel = .v1
+    /// Called for deferred writes that have waited for longer than a request may.
+    var onOverdue: ([CommandID]) -> Void = { _ in }
     private let failures: ShardFailures
     private let requestTimeout: TimeSpan
     private let limits: ShardLimits
@@ -28,37 +47,22 @@ final class ShardClient {
     /// Sends a message to a node, which may be this one.
     private let send: (ServiceMessage, NodeID) -> Void
 
-    private var session: SessionID?
-    private var isOpen = false
+    private var session: Session = .none
     /// If not, an idle session expires, and the next write opens another one.
     var isKeptAlive: Bool = true
     private var writes = PendingRing<PendingWrite>()
-    /// The first write that this run has not sent yet, and the write sent before it (0 if there is none).
-    private var runNext: UInt64 = 1
-    private var runPrevious: UInt64 = 0
-    /// The last write of this run whose outcome the session keeps. It keeps none for its own commands.
-    private var runMutation: UInt64 = 0
-    /// How far a run may go beyond the lowest unanswered write. A leader that refuses one write refuses all that were sent after it, and they
+    private var run: SessionRun = SessionRun(from: 1)
+    /// How far a run may go beyond its first active write. A leader that refuses one write refuses all that were sent after it, and they
     /// are sent again. So after a refusal few are sent, and one more with each answer.
     private var window = UInt64.max
-    /// A busy leader has taken the writes below this one, so the next run does not repeat them. A second attempt would leave them in doubt if
-    /// the session turns out to have expired.
-    private var takenBelow: UInt64 = 0
     /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
     private var deferred: DeferredWrites
     private var queries: PendingRing<PendingQuery>
-    /// The last write that stands for a locked query. Later queries must not come before it.
-    private var lastLoggedQuery: UInt64 = 0
+    /// The writes that stand for locked queries. Later queries must not come before these have their place in the log.
+    private var loggedQueries: [UInt64] = []
     /// Locked queries that are sent again in a moment.
     private var lockedQueries: (all: [PendingQuery], until: Instant) = ([], .distantFuture)
-    /// The node that gets the messages; nil while no leader is known.
-    private var leader: NodeID?
-    /// The leader that this node's own replica last named.
-    private var leaderOfReplica: NodeID?
-    /// This node's replica is not a member of the group and knows no leader, so the client asks the other nodes.
-    private var isNotMember = false
-    private var lastLeader: (node: NodeID, until: Instant)?
     private var retryAt: Instant?
     /// The leader has refused a write for lack of room since the last retry.
     private var wasDiskFull: Bool = false
@@ -73,7 +77,7 @@ final class ShardClient {
         requestTimeout = pollTime + settings.cluster.requestTimeout
         deferred = DeferredWrites(timeout: requestTimeout)
         node = settings.node
-        peers = settings.peers
+        search = LeaderSearch(node: settings.node, peers: settings.peers)
         failures = ShardFailures(shardName: settings.shard.name)
         limits = settings.limits
         self.timing = timing
@@ -82,19 +86,27 @@ final class ShardClient {
         queries = PendingRing(base: timing.random() >> 16 + 1)
     }
 
-    var writeCount: Int { writes.count + deferred.count }
+    var peers: [NodeID] {
+        get { search.peers }
+        set { search.peers = newValue }
+    }
+
+    private var leader: NodeID? { search.leader }
+    var waits: [Wait] { deferred.waits(at: timing.now) }
+    var writeCount: Int { writes.openCount + deferred.count }
     var awaitsOutcomes: Bool { deferred.count > 0 || firstWaiting != nil }
     var queryCount: Int { queries.openCount + lockedQueries.all.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
-    private var keepAliveAt: Instant { isKeptAlive && isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
+    private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
 
     // MARK: Commands
 
-    func write(_ mutation: Mutation, completion: @escaping Completion) {
+    func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
         guard writeCount < limits.writesMax else { return completion(.failed(failures.full)) }
         openSessionIfNeeded()
-        _ = writes.append(PendingWrite(mutation: mutation, deadline: timing.now + requestTimeout, completion: completion))
+        _ = writes.append(
+            PendingWrite(mutation: mutation, connection: connection, deadline: timing.now + requestTimeout, completion: completion))
         sendRun()
     }
 
@@ -112,35 +124,27 @@ final class ShardClient {
     }
 
     private func openSessionIfNeeded() {
-        guard session == nil else { return }
-        session = SessionID(node: node.rawValue, random: timing.random())
-        isOpen = false
-        restartRun()
+        guard case .none = session else { return }
+        session = .opening(SessionID(node: node.rawValue, random: timing.random()))
+        run = SessionRun(from: writes.base)
         let open = Mutation.openSession(timeToLive: UInt64(limits.sessionTimeToLive.milliseconds))
         _ = writes.append(PendingWrite(mutation: open, deadline: .distantFuture, completion: nil))
     }
 
     // MARK: Sending
 
-    /// This node's own replica decides who leads. If it is not a member and knows no leader, the client starts with the first peer.
-    func leaderIs(_ leader: NodeID?, isNotMember: Bool) {
-        self.isNotMember = isNotMember
-        guard leader != leaderOfReplica || (isNotMember && self.leader == nil) else { return }
-        leaderOfReplica = leader
-        switchLeader(to: leader ?? (isNotMember ? peers.first : nil))
-    }
+    func leaderIs(_ leader: NodeID?, isNotMember: Bool) { if search.replicaNames(leader, isNotMember: isNotMember) { leaderChanged() } }
 
-    private func switchLeader(to leader: NodeID?) {
-        guard leader != self.leader else { return }
-        self.leader = leader
-        (window, wasDiskFull) = (.max, false)
+    private func leaderChanged() {
+        window = .max
+        wasDiskFull = false
         resendAll()
     }
 
     private func resendAll(exceptBelow taken: UInt64 = 0) {
         retryAt = nil
-        restartRun()
-        takenBelow = taken
+        run = SessionRun(from: writes.base, takenBelow: taken)
+        for number in writes.numbers { writes[number]?.isWaiting = false }
         sendRun()
         for token in queries.numbers {
             queries[token]?.isSent = false
@@ -148,29 +152,21 @@ final class ShardClient {
         }
     }
 
-    private func restartRun() {
-        runNext = writes.base
-        runPrevious = 0
-        runMutation = 0
-        takenBelow = 0
-    }
-
     private func sendRun() {
-        guard let leader, let session, retryAt == nil else { return }
-        runNext = max(runNext, writes.base)
-        let now = timing.now
-        while runNext < writes.next, runNext - writes.base < window {
-            let number = runNext
+        run.skipInactive(in: writes)
+        guard run.next < writes.next, let leader, let id = session.id, retryAt == nil else { return }
+        let now: Instant = timing.now
+        // The session keeps the outcomes of all writes that have passed a waiting one, and has room for only so many.
+        let end: UInt64 = min(writes.next, writes.base + UInt64(Sessions.outcomesMax))
+        while run.next < end, run.next < run.firstActive || run.next - run.firstActive < window {
+            let number: UInt64 = run.next
             guard let write = writes[number] else {
-                runNext += 1
+                run.next += 1
                 continue
             }
-            guard isOpen || write.isOpening else { return }
-            let (previous, previousMutation) = (runPrevious, runMutation)
-            runPrevious = number
-            if write.completion != nil { runMutation = number }
-            runNext = number + 1
-            if number < takenBelow, write.openAttempts > 0 { continue }
+            guard session.isOpen || write.isOpening else { return }
+            let previous: (message: UInt64, command: UInt64) = run.send(write, in: writes, at: featureLevel)
+            if number < run.takenBelow, write.openAttempts > 0 { continue }
             var mutation = write.mutation
             if write.sentCount == 0, let procedure = write.procedure, procedure.position != nil, now < lastSentAt + keepAliveInterval {
                 mutation = .procedure(procedure.firstAttempt)
@@ -181,15 +177,15 @@ final class ShardClient {
             write.sentCount += 1
             write.sentAt = now
             let command = SessionCommand(
-                session: session, sequence: number, answeredBelow: writes.base, previous: previousMutation, mutation: mutation)
+                session: id, sequence: number, answeredBelow: writes.base, previous: previous.command, mutation: mutation)
             let bytes = command.bytes
             write.byteCount = bytes.count
-            send(.propose(session: session, sequence: number, previous: previous, command: bytes), leader)
+            send(.propose(session: id, sequence: number, previous: previous.message, command: bytes), leader)
         }
     }
 
     private func sendQuery(_ token: UInt64) {
-        guard let leader, retryAt == nil, lastLoggedQuery == 0, let query = queries[token], !query.isSent else { return }
+        guard let leader, retryAt == nil, loggedQueries.isEmpty, let query = queries[token], !query.isSent else { return }
         query.isSent = true
         query.sentAt = timing.now
         send(.query(token: token, query.query), leader)
@@ -198,25 +194,31 @@ final class ShardClient {
     // MARK: Answers
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
-        if isNotMember, sender != node, message.comesFromLeader { lastLeader = (sender, timing.now + Self.leaderMemory) }
+        search.received(message, from: sender, at: timing.now)
         switch message {
         case .outcome(let session, let sequence, let outcome):
             if deferred.count > 0 { finishDeferred(CommandID(session: session, sequence: sequence), outcome) }
-            if session == self.session { finish(sequence, outcome) }
+            if session == self.session.id { finish(sequence, outcome) }
+            sendRun()
             releaseQueries()
+        case .waiting(let session, let sequence):
+            guard session == self.session.id, sender == leader, sequence < run.next, let write = writes[sequence] else { return }
+            write.isWaiting = true
+            write.sentAt = timing.now
+            sendRun()
         case .answer(let token, .failed(.locked)): queryIsLocked(token)
         case .refused(let session, let sequence, let refusal):
-            if session == self.session { refused(sequence, refusal, by: sender) }
+            if session == self.session.id { refused(sequence, refusal, by: sender) }
             releaseQueries()
         case .answer(let token, let outcome):
             queries.remove(token)?.completion(.outcome(outcome))
         case .queryRefused(let token, let refusal):
-            if !isOutdated(refusal, of: sender) { queryRefused(token, refusal) }
+            if !search.isOutdated(refusal, of: sender) { queryRefused(token, refusal) }
         case .answerTooLarge(let token, let byteCount):
             queries.remove(token)?.completion(
                 .failed(.tooLarge("the answer of \(byteCount) bytes is more than one node sends another: ask for less at once")))
         case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica,
-            .leads, .changesWanted, .changes:
+            .leads, .level, .changesWanted, .changes:
             break
         }
     }
@@ -231,13 +233,11 @@ final class ShardClient {
         case .failed(.outOfOrder), .failed(.sessionFull):
             // The next attempt tells a full session which outcomes it may forget.
             // The attempt stays open: the leader and this node's own table may both report it, and it must not be subtracted twice.
-            takenBelow = 0
+            run.takenBelow = 0
             retryLater()
         case .failed(.deferred):
             _ = writes.remove(sequence)
-            if let session, let completion = write.completion {
-                deferred.add(CommandID(session: session, sequence: sequence), at: timing.now, completion: completion)
-            }
+            if let id = session.id { deferred.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
             growWindow()
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(failures.indeterminate))
@@ -250,14 +250,13 @@ final class ShardClient {
             _ = writes.remove(sequence)
             guard timing.now < write.deadline else { return write.completion?(.failed(failures.overtaken)) ?? () }
             write.openAttempts = 0
+            write.isWaiting = false
             _ = writes.append(write)
-            sendRun()
         case .done, .set, .value, .values, .integer, .integers, .page, .type, .transaction, .items, .failed:
             _ = writes.remove(sequence)
-            if write.isOpening {
-                isOpen = true
-                restartRun()
-                sendRun()
+            if write.isOpening, let id = session.id {
+                session = .open(id)
+                run = SessionRun(from: writes.base)
             }
             growWindow()
             write.completion?(.outcome(outcome))
@@ -270,8 +269,9 @@ final class ShardClient {
 
     /// Their outcomes may have been lost.
     private func askForDeferred() {
-        let (open, overdue) = deferred.review(at: timing.now)
-        for completion in overdue { completion(.failed(failures.indeterminate)) }
+        let (open, overdue, lost) = deferred.review(at: timing.now)
+        for completion in lost { completion(.failed(failures.indeterminate)) }
+        if !overdue.isEmpty { onOverdue(overdue) }
         guard !open.isEmpty else { return }
         query(.deferredOutcomes(open)) { [weak self] reply in
             guard case .outcome(.values(let outcomes)) = reply else { return }
@@ -295,14 +295,15 @@ final class ShardClient {
         let logged = queries.numbers.filter { $0 >= token && queries[$0]?.query.inLog != nil }.compactMap { queries.remove($0) }
         for pending in logged {
             guard let transaction = pending.query.inLog else { continue }
-            write(.transaction(transaction)) { pending.completion(pending.query.reply(ofLogged: $0)) }
-            lastLoggedQuery = writes.next - 1
+            write(.transaction(transaction), of: .loggedQueries) { pending.completion(pending.query.reply(ofLogged: $0)) }
+            if writes[writes.next - 1]?.connection == .loggedQueries { loggedQueries.append(writes.next - 1) }
         }
     }
 
     private func releaseQueries() {
-        guard lastLoggedQuery > 0, writes.base > lastLoggedQuery else { return }
-        lastLoggedQuery = 0
+        guard !loggedQueries.isEmpty else { return }
+        while let last = loggedQueries.last, writes[last] == nil { loggedQueries.removeLast() }
+        guard loggedQueries.isEmpty else { return }
         for token in queries.numbers { sendQuery(token) }
     }
 
@@ -310,30 +311,28 @@ final class ShardClient {
     /// the same connection may be sent again, and would take effect after this one.
     private func finish(_ sequence: UInt64, _ write: PendingWrite, unlogged reply: Bytes?) {
         guard write.sentCount == 1 else { return }
-        guard write.procedure?.position == .first || sequence == writes.base else { return retryLater() }
+        let isNext: Bool = sequence == writes.base || write.predecessor.map { writes[$0] == nil } == true
+        guard write.procedure?.position == .first || isNext else { return retryLater() }
         finish(sequence, .value(reply))
     }
 
     private func shrinkWindow() {
         guard retryAt == nil else { return }
-        window = max(1, min(window, max(runNext, writes.base) - writes.base) / 2)
+        run.skipInactive(in: writes)
+        window = max(1, min(window, max(run.next, run.firstActive) - run.firstActive) / 2)
     }
 
     private func growWindow() {
         guard window < .max else { return }
         window = window < UInt64(limits.writesMax) ? window + 1 : .max
-        sendRun()
     }
-
-    /// The client has already sent everything to the next node. It has to wait for that node's answer, or it might skip the leader.
-    private func isOutdated(_ refusal: Refusal, of sender: NodeID) -> Bool { isNotMember && sender != leader && refusal == .notLeader(nil) }
 
     private func refused(_ sequence: UInt64, _ refusal: Refusal, by sender: NodeID) {
         guard let write = writes[sequence] else { return }
         write.openAttempts = max(0, write.openAttempts - 1)
-        guard !isOutdated(refusal, of: sender) else { return }
+        guard !search.isOutdated(refusal, of: sender) else { return }
         shrinkWindow()
-        if retryAt == nil || sequence < takenBelow { takenBelow = refusal == .busy && sender == leader ? sequence : 0 }
+        if retryAt == nil || sequence < run.takenBelow { run.takenBelow = refusal == .busy && sender == leader ? sequence : 0 }
         switch refusal {
         case .busy, .diskFull:
             if refusal == .diskFull { wasDiskFull = true }
@@ -342,7 +341,7 @@ final class ShardClient {
             }
             // The leader also refuses the later commands of this run, since they build on the one that it did not take.
             retryLater()
-        case .notLeader(let hint): follow(hint.map(NodeID.init(rawValue:)))
+        case .notLeader(let hint): follow(hint)
         }
     }
 
@@ -352,43 +351,50 @@ final class ShardClient {
         case .busy: queries.remove(token)?.completion(.failed(failures.leaderBusy))
         case .diskFull: queries.remove(token)?.completion(.failed(failures.diskFull))
         case .notLeader(let hint):
-            let hint = hint.map(NodeID.init(rawValue:))
             // The node asked before refuses this query, but the client has already sent it to the leader that the hint names.
-            if isNotMember, let hint, hint == leader { return }
+            if let named = search.redirection(to: hint), named == leader { return }
             queries[token]?.isSent = false
             follow(hint)
         }
     }
 
     /// The session has expired, or never existed. Nothing tells which writes were applied before that. But if `sequence` has no other open
-    /// attempt, all writes sent after it also come after it in the log, and are refused there too.
+    /// attempt, it was not, and neither were the writes that come after it in the log.
     private func sessionLost(at sequence: UInt64) {
-        let numbers = writes.numbers
-        let isOnlyAttempt = writes[sequence].map { $0.openAttempts <= 1 } ?? false
+        guard let refused = writes[sequence], let id = session.id else { return }
+        let mayBePassed: Bool = refused.predecessor != nil
+        refused.hasLostSession = true
+        if refused.openAttempts <= 1 {
+            for number in mayBePassed ? [sequence] : writes.numbers where number >= sequence { writes[number]?.openAttempts = 0 }
+        }
+        guard mayBePassed else { return replaceSession() }
+        if session.isOpen { session = .expired(id, until: timing.now + resendDelay) }
+        retryLater()
+    }
+
+    private func replaceSessionIfExpired() {
+        guard case .expired(_, let until) = session else { return }
+        let awaitsAnswers: Bool = writes.numbers.contains { writes[$0].map { $0.openAttempts > 0 && !$0.hasLostSession } ?? false }
+        if awaitsAnswers, timing.now < until { retryLater() } else { replaceSession() }
+    }
+
+    /// The writes that are in doubt fail, and the others go into a new session.
+    private func replaceSession() {
         var failed: [Completion] = []
         var retries: [PendingWrite] = []
-        for number in numbers {
-            guard let write = writes.remove(number) else { continue }
-            if write.isOpening { continue }
-            if number >= sequence, isOnlyAttempt { write.openAttempts = 0 }
-            if write.openAttempts > 0 {
-                if let completion = write.completion { failed.append(completion) }
-            } else if write.completion != nil {
-                retries.append(write)
-            }
+        for number in writes.numbers {
+            guard let write = writes.remove(number), let completion = write.completion else { continue }
+            write.hasLostSession = false
+            if write.openAttempts > 0 { failed.append(completion) } else { retries.append(write) }
         }
-        session = nil
-        isOpen = false
+        session = .none
         writes = PendingRing()
         if !retries.isEmpty {
             openSessionIfNeeded()
             for write in retries { _ = writes.append(write) }
-            sendRun()
         }
-        if lastLoggedQuery > 0 {
-            lastLoggedQuery = writes.next - 1
-            for token in queries.numbers { sendQuery(token) }
-        }
+        loggedQueries = writes.numbers.filter { writes[$0]?.connection == .loggedQueries }
+        resendAll()
         for completion in failed { completion(.failed(failures.indeterminate)) }
     }
 
@@ -397,8 +403,9 @@ final class ShardClient {
     /// While this node's replica is not a member, a run may go to the wrong node, which refuses each of its commands. The first refusal
     /// redirects the client to the leader. The others must not redirect it again: the run would go back and forth forever, and into the log
     /// each time.
-    private func follow(_ hint: NodeID?) {
-        if isNotMember, let hint, hint != node { switchLeader(to: hint) } else { retryLater() }
+    private func follow(_ hint: UInt16?) {
+        guard let named = search.redirection(to: hint) else { return retryLater() }
+        if search.use(named) { leaderChanged() }
     }
 
     private func retryLater() {
@@ -418,12 +425,14 @@ final class ShardClient {
     /// When the answer to the oldest write or query that was sent is overdue.
     private var overdueAt: Instant {
         guard leader != nil else { return .distantFuture }
-        // A second copy of a long write would only slow the first one down.
-        let write = writes[writes.base].flatMap {
-            $0.openAttempts > 0 ? $0.sentAt + resendDelay * Int64(1 + $0.byteCount / Settings.longEntryBytes) : nil
-        }
         let query = queries[queries.base].flatMap { $0.isSent ? $0.sentAt + resendDelay : nil }
-        return min(write ?? .distantFuture, query ?? .distantFuture)
+        return min(overdueAt(writes.base), overdueAt(run.firstActive), query ?? .distantFuture)
+    }
+
+    /// A second copy of a long write would only slow the first one down.
+    private func overdueAt(_ number: UInt64) -> Instant {
+        guard let write = writes[number], write.openAttempts > 0, number < run.next else { return .distantFuture }
+        return write.sentAt + resendDelay * Int64(1 + write.byteCount / Settings.longEntryBytes)
     }
 
     /// Deadlines ascend with the numbers, except for the session's own commands, which have none.
@@ -455,17 +464,18 @@ final class ShardClient {
         if let retryAt, now >= retryAt {
             if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }
             let before = leader
-            if isNotMember { leader = lastLeader.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer }
-            resendAll(exceptBelow: leader == before ? takenBelow : 0)
+            search.retry(at: now)
+            resendAll(exceptBelow: leader == before ? run.takenBelow : 0)
+            replaceSessionIfExpired()
         } else if retryAt == nil, now >= overdueAt {
             shrinkWindow()
-            if isNotMember { leader = nextPeer }
+            search.leaderIsSilent()
             resendAll()
         }
         if now >= keepAliveAt {
             _ = writes.append(PendingWrite(mutation: .keepSession, deadline: .distantFuture, completion: nil))
-            sendRun()
         }
+        sendRun()
     }
 
     /// The leader would refuse them one by one, each at the cost of a retry. A procedure may turn out to need no room.
@@ -474,11 +484,6 @@ final class ShardClient {
             guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsRoom else { continue }
             writes.remove(number)?.completion?(.failed(failures.diskFull))
         }
-    }
-
-    private var nextPeer: NodeID? {
-        guard let leader, let index = peers.firstIndex(of: leader) else { return peers.first }
-        return peers[(index + 1) % peers.count]
     }
 
     private func expire(_ now: Instant) {

@@ -5,18 +5,17 @@ package import Rows
 package import ShardState
 import Sharding
 
-/// This node's clients of one shard. Each has a session of its own, so that none waits for another's commands. Most nodes need only the first.
+/// This node's clients of one shard. Commands that must not wait for each other's room have sessions of their own. Most nodes need only the first.
 package final class ShardClients: ClientPort {
-    /// For all commands that the leader answers at once.
+    /// For plain commands, and for the scripts among them.
     private let main: ShardClient
-    /// A slow procedure holds up the later commands of its session. Nil before the first procedure.
+    /// For pipelines of scripts. A leader below feature level 4 holds up the whole session of a slow one. Nil before the first.
     private var forProcedures: ShardClient?
-    /// A split holds up sessions that write its keys, and must not hold up itself. Nil before the first command of a split.
-    private var forTransfers: ShardClient?
-    /// A split may hold up locks and prepares too. Decisions end locks, and nothing may hold them up. Each is nil before its first command.
-    private var forPrepares: ShardClient?
-    private var forDecisions: ShardClient?
-    /// For the long polls of blocked clients. Nil before the first one.
+    /// For locks and prepares, which may wait at the leader. Nil before the first.
+    private var forLocks: ShardClient?
+    /// For all that ends a wait, and so must never wait itself: decisions, cancellations and the steps of a split. Nil before the first.
+    private var forControl: ShardClient?
+    /// For the long polls of blocked clients. It only reads, and has no session. Nil before the first one.
     private var forLongPolls: ShardClient?
     /// Those of them that exist.
     private var others: [ShardClient] = []
@@ -24,6 +23,7 @@ package final class ShardClients: ClientPort {
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
     package var peers: [NodeID] { didSet { for client in [main] + others { client.peers = peers } } }
+    package var featureLevel: FeatureLevel = .v1 { didSet { for client in [main] + others { client.featureLevel = featureLevel } } }
     private var subscription: ChangeSubscription
     package var onChanges: (KeyChanges?) -> Void = { _ in }
     private var leader: NodeID?
@@ -36,29 +36,41 @@ package final class ShardClients: ClientPort {
         subscription = ChangeSubscription(stalenessMax: settings.cluster.stalenessMax)
         make = { ShardClient(settings, timing, isLongPolling: $0, send: send) }
         main = make(false)
+        main.onOverdue = { [unowned self] in cancel($0) }
     }
 
-    package func execute(_ command: Command, completion: @escaping (ServiceReply) -> Void) {
+    package func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
-        case .mutation(.procedure(let procedure)) where procedure.position != .amongCommands:
-            client(&forProcedures).write(.procedure(procedure), completion: completion)
-        case .mutation(.transfer(let transfer)):
-            let client: ShardClient = client(&forTransfers)
-            client.isKeptAlive = false
-            client.write(.transfer(transfer), completion: completion)
-        case .mutation(.twoPhase(let step)):
-            (step.takesLocks ? client(&forPrepares) : client(&forDecisions)).write(.twoPhase(step), completion: completion)
-        case .mutation(let mutation): main.write(mutation, completion: completion)
+        case .mutation(let mutation): client(for: mutation).write(mutation, of: connection, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)
         case .query(let query): main.query(query, completion: completion)
         }
     }
 
+    private func client(for mutation: Mutation) -> ShardClient {
+        switch mutation {
+        case .procedure(let procedure) where procedure.position != .amongCommands: return client(&forProcedures)
+        case .twoPhase(let step) where step.takesLocks: return client(&forLocks)
+        case .twoPhase, .cancel, .transfer:
+            let control: ShardClient = client(&forControl)
+            // After a split the shard may never need this session again.
+            if case .transfer = mutation { control.isKeptAlive = false } else { control.isKeptAlive = true }
+            return control
+        default: return main
+        }
+    }
+
+    private func cancel(_ ids: [CommandID]) {
+        if featureLevel >= .v4 { execute(.mutation(.cancel(ids)), of: .node) { _ in } }
+    }
+
     private func client(_ stored: inout ShardClient?, isLongPolling: Bool = false) -> ShardClient {
         if let client = stored { return client }
         let client = make(isLongPolling)
         client.peers = peers
+        client.featureLevel = featureLevel
+        client.onOverdue = { [unowned self] in cancel($0) }
         client.leaderIs(leader, isNotMember: isNotMember)
         stored = client
         others.append(client)
@@ -68,6 +80,7 @@ package final class ShardClients: ClientPort {
     /// Each client ignores the others' answers.
     package func received(_ message: ServiceMessage, from node: NodeID) {
         if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
+        if case .level(let level) = message { return featureLevel = max(featureLevel, FeatureLevel(rawValue: level)) }
         main.received(message, from: node)
         for client in others { client.received(message, from: node) }
     }
@@ -105,6 +118,7 @@ package final class ShardClients: ClientPort {
         others.reduce(min(main.deadline, subscription.deadline)) { min($0, $1.deadline) }
     }
 
+    package var waits: [Wait] { ([main] + others).flatMap(\.waits) }
     package var writeCount: Int { others.reduce(main.writeCount) { max($0, $1.writeCount) } }
     package var awaitsOutcomes: Bool { main.awaitsOutcomes || others.contains(where: \.awaitsOutcomes) }
     package var queryCount: Int { max(main.queryCount, forLongPolls?.queryCount ?? 0) }

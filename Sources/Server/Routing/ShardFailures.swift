@@ -15,13 +15,11 @@ struct ShardFailures {
         .indeterminate("it was handed to shard \(shardName)'s leader, and no answer came: it may have happened")
     }
 
-    var leaderBusy: ServiceFailure { .busy("shard \(shardName)'s leader has its hands full; try again") }
+    var leaderBusy: ServiceFailure { .leaderBusy(in: shardName) }
 
     var overtaken: ServiceFailure {
         .busy("other commands have changed the keys of this script again and again: nothing happened")
     }
 
-    var diskFull: ServiceFailure {
-        .diskFull("the disks of shard \(shardName) have no room: nothing was written; reads and deletes go on, make room")
-    }
+    var diskFull: ServiceFailure { .diskFull(in: shardName) }
 }

@@ -141,7 +141,7 @@ final class EncodingService: CommandService {
         }
     }
 
-    func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
+    func execute(_ request: ServiceRequest, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) -> Int? {
         switch request {
         case .command(.query(.read(let wait))) where wait is AwaitElements:
             // A blocked client gets one attempt, and then an error.

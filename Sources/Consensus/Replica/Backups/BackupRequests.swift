@@ -62,7 +62,7 @@ final class BackupRequests {
         guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .v3 else {
             return findEnd(completion: completion)
         }
-        clients.execute(.query(.logEnd)) { reply in
+        clients.execute(.query(.logEnd), of: .node) { reply in
             if case .outcome(.integer(let slot)) = reply { completion(.count(Int(clamping: slot))) } else { completion(.notLeader(nil)) }
         }
     }

@@ -23,8 +23,13 @@ final class LogTail {
         var restartedAt: Int = 0
         var byKey: [Key: KeyEntries] = [:]
         var lastFlush: Int = -1
-        /// Each session's last command that will take effect, or has been answered without an entry.
-        var lastSequences: [SessionID: UInt64] = [:]
+        /// The commands of `entries`.
+        var ids: Set<CommandID> = []
+        /// Each session's highest procedure that has run without effects.
+        var passedUpTo: [SessionID: UInt64] = [:]
+        /// For each key, the index of the last lock or prepare that names it.
+        var lastLocks: [Key: Int] = [:]
+        var lastLockOfAllKeys: Int = -1
         var time: UInt64 = 0
     }
 
@@ -69,21 +74,26 @@ final class LogTail {
         -> Bool
     {
         guard let kept = sessions.session(id.session)?.kept else { return false }
-        let (last, base) = (log.lastSequences[id.session] ?? 0, max(kept.base, answeredBelow))
-        guard id.sequence > last, id.sequence >= base, kept[id.sequence] == nil else { return false }
-        return previous < base || previous <= max(last, unloggedUpTo) || kept[previous] != nil
+        let base: UInt64 = max(kept.base, answeredBelow)
+        guard id.sequence >= base, kept[id.sequence] == nil, !log.ids.contains(id) else { return false }
+        return previous < base || kept[previous] != nil || log.ids.contains(CommandID(session: id.session, sequence: previous))
+            || previous <= max(log.passedUpTo[id.session] ?? 0, unloggedUpTo)
     }
 
     /// The procedure has run, and has no effects.
-    func pass(_ id: CommandID) { log.lastSequences[id.session] = id.sequence }
+    func pass(_ id: CommandID) { log.passedUpTo[id.session] = max(id.sequence, log.passedUpTo[id.session] ?? 0) }
 
     /// Even a command that is not carried out advances the log's time.
     func append(_ command: SessionCommand, number: UInt64, isCarriedOut: Bool) {
         log.time = max(time, command.time)
         guard isCarriedOut else { return }
-        if command.session != .none { log.lastSequences[command.session] = command.sequence }
+        if command.session != .none { log.ids.insert(command.id) }
         let index = log.firstIndex + log.entries.count
         if command.mutation.isFlush { log.lastFlush = index }
+        if case .twoPhase(let step) = command.mutation, case let locks = step.footprint {
+            if locks.usesWholeDatabase { log.lastLockOfAllKeys = index }
+            for key in locks.keys { log.lastLocks[key] = index }
+        }
         var keys: [Key] = []
         for key in Self.keys(of: command.mutation) where log.byKey[key]?.unstaged.last != index {
             log.byKey[key, default: KeyEntries()].unstaged.append(index)
@@ -97,10 +107,7 @@ final class LogTail {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
         case .write, .transaction, .removeExpired: mutation.isFlush ? [] : mutation.keys.all
-        case .procedure, .changeLibraries, .transfer, .twoPhase, .watchAbsent, .step, .resetClock, .openSession, .keepSession,
-            .compareTables,
-            .compareRows:
-            []
+        default: []
         }
     }
 
@@ -108,6 +115,10 @@ final class LogTail {
     func forget(below number: UInt64) {
         while let entry = log.entries.first, entry.number < number {
             for key in entry.keys { forgetFirstEntry(of: key) }
+            log.ids.remove(entry.command.id)
+            if case .twoPhase(let step) = entry.command.mutation {
+                for key in step.footprint.keys where log.lastLocks[key] == log.firstIndex { log.lastLocks[key] = nil }
+            }
             log.entries.removeFirst()
             log.firstIndex += 1
         }
@@ -128,6 +139,15 @@ final class LogTail {
             log.entries[offset].isStaged = false
             for key in log.entries[offset].keys { log.byKey[key, default: KeyEntries()].unstaged.append(log.firstIndex + offset) }
         }
+    }
+
+    var takesLocks: Bool { !log.lastLocks.isEmpty || log.lastLockOfAllKeys >= log.firstIndex }
+
+    /// Whether an unapplied lock or prepare names one of these keys.
+    func willLock(_ footprint: Footprint) -> Bool {
+        guard takesLocks, footprint != Footprint() else { return false }
+        return log.lastLockOfAllKeys >= log.firstIndex || footprint.usesWholeDatabase
+            || footprint.keys.contains { log.lastLocks[$0] != nil }
     }
 
     /// Whether an unapplied command may change the key.

@@ -11,15 +11,15 @@ final class ProcedureCall: Sendable {
     let answeredBelow: UInt64
     let previous: UInt64
     let procedure: Procedure
-    /// The ballot under which the leader has taken it.
-    let ballot: Ballot
     private let workMax: UInt16
 
-    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, under ballot: Ballot, workMax: UInt16) {
+    init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, workMax: UInt16) {
         self.workMax = workMax
         id = CommandID(session: command.session, sequence: command.sequence)
-        (answeredBelow, previous) = (command.answeredBelow, command.previous)
-        (self.procedure, self.origin, self.ballot) = (procedure, origin, ballot)
+        answeredBelow = command.answeredBelow
+        previous = command.previous
+        self.procedure = procedure
+        self.origin = origin
     }
 
     /// What the log gets in its place. The effects answer with the script's reply. Under a lower limit on answers, their commands would act
@@ -27,8 +27,15 @@ final class ProcedureCall: Sendable {
     func entry(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand {
         SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous,
-            mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects), time: offset.groupTime(of: preconditions.time),
+            mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
+            time: offset.groupTime(of: preconditions.time),
             answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workMax : nil)
+    }
+
+    /// An entry that only answers with an error. Unlike a refusal, it is final whichever other attempts are under way, and the commands
+    /// behind it go on.
+    func entry(answering error: String, at level: FeatureLevel) -> SessionCommand {
+        entry(Transaction(conditions: [], commands: [], reply: Procedure.reply(error: error)), Preconditions(time: 0), .zero, at: level)
     }
 
     /// Effects whose condition never holds. The client's node gets the outcome that the session has kept, learns that another shard has

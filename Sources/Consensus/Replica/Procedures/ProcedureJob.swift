@@ -11,8 +11,10 @@ final class ProcedureJob: TableJob {
         case entry([UInt8])
         /// It has written nothing, and has seen only applied rows. If that does not make it a read, the log gets `orElse`.
         case read(reply: Bytes, orElse: @Sendable () -> SessionCommand)
-        /// It has to run on its own thread. The later commands of its session were left out.
+        /// It has to run on its own thread. The commands that follow it were left out.
         case slow
+        /// Some of these keys are locked, or will be. The commands that follow it were left out.
+        case locked(Footprint)
     }
 
     /// What the event loop knew when it made the job.
@@ -26,8 +28,8 @@ final class ProcedureJob: TableJob {
         /// The disks are full.
         let refusesWrites: Bool
         let unloggedUpTo: [SessionID: UInt64]
-        /// Each session's first command whose conditions or predecessor have failed.
-        let conflicts: [SessionID: UInt64]
+        /// The commands whose conditions or predecessors have failed.
+        let conflicts: Set<CommandID>
     }
 
     struct Result {
@@ -38,7 +40,14 @@ final class ProcedureJob: TableJob {
         var reached: UInt64 = 0
     }
 
-    private let proposals: [Proposal]
+    /// The part of a `Proposal` that may go to another thread.
+    fileprivate struct Item {
+        let number: UInt64
+        let command: [UInt8]
+        let call: ProcedureCall?
+    }
+
+    private let items: [Item]
     private let moment: Moment
     private let port: any QuickProcedurePort
     private let stepsMax: Int
@@ -47,7 +56,10 @@ final class ProcedureJob: TableJob {
 
     /// `proposals` are those that `tail` does not know yet.
     init(_ proposals: [Proposal], over tail: LogTail.Memory, at moment: Moment, port: any QuickProcedurePort, stepsMax: Int) {
-        (self.proposals, self.moment, self.port, self.stepsMax) = (proposals, moment, port, stepsMax)
+        items = proposals.map { Item(number: $0.number, command: $0.command, call: $0.call) }
+        self.moment = moment
+        self.port = port
+        self.stepsMax = stepsMax
         result = Mutex(Result(tail: tail))
     }
 
@@ -58,7 +70,7 @@ final class ProcedureJob: TableJob {
         var run = Run(
             tail: LogTail(takeResult().tail, over: rows, stepsMax: stepsMax), machine: machine, moment: moment, port: port,
             stepsMax: stepsMax)
-        let done = try run.result(of: proposals)
+        let done = try run.result(of: items)
         result.withLock { $0 = done }
     }
 }
@@ -73,27 +85,37 @@ private struct Run {
     let port: any QuickProcedurePort
     let stepsMax: Int
     var usedSteps: Int = 0
+    /// The scripts that will wait, and the commands that follow them.
+    var leftOut: Set<CommandID> = []
 
-    mutating func result(of proposals: [Proposal]) throws -> ProcedureJob.Result {
+    mutating func result(of items: [ProcedureJob.Item]) throws -> ProcedureJob.Result {
         tail.forget(below: moment.appliedBelow)
-        var (verdicts, reached): ([UInt64: Verdict], UInt64) = ([:], 0)
-        var slowSessions: [SessionID] = []
-        for proposal in proposals {
+        var verdicts: [UInt64: Verdict] = [:]
+        var reached: UInt64 = 0
+        for item in items {
             // Entries and reads wait for the table meanwhile.
             if usedSteps >= stepsMax { break }
-            reached = proposal.number
-            guard !slowSessions.contains(proposal.session) else { continue }
-            if let call = proposal.call {
-                let verdict = try run(call, number: proposal.number)
-                if case .slow = verdict { slowSessions.append(proposal.session) }
-                verdicts[proposal.number] = verdict
-            } else if let command = try? SessionCommand(bytes: proposal.command) {
-                let id = CommandID(session: command.session, sequence: command.sequence)
-                let isCarriedOut = id.session == .none || isNext(id, command.previous, command.answeredBelow)
-                tail.append(command, number: proposal.number, isCarriedOut: isCarriedOut)
+            reached = item.number
+            if let call = item.call {
+                guard !isLeftOut(call.id, after: call.previous) else { continue }
+                let verdict: Verdict = try run(call, number: item.number)
+                switch verdict {
+                case .slow, .locked: leftOut.insert(call.id)
+                case .entry, .read: break
+                }
+                verdicts[item.number] = verdict
+            } else if let command = try? SessionCommand(bytes: item.command), !isLeftOut(command.id, after: command.previous) {
+                let isCarriedOut: Bool = command.session == .none || isNext(command.id, command.previous, command.answeredBelow)
+                tail.append(command, number: item.number, isCarriedOut: isCarriedOut)
             }
         }
         return ProcedureJob.Result(tail: tail.memory, verdicts: verdicts, reached: reached)
+    }
+
+    private mutating func isLeftOut(_ id: CommandID, after previous: UInt64) -> Bool {
+        guard !leftOut.isEmpty, leftOut.contains(CommandID(session: id.session, sequence: previous)) else { return false }
+        leftOut.insert(id)
+        return true
     }
 
     private func isNext(_ id: CommandID, _ previous: UInt64, _ answeredBelow: UInt64) -> Bool {
@@ -101,8 +123,6 @@ private struct Run {
     }
 
     private mutating func run(_ call: ProcedureCall, number: UInt64) throws -> Verdict {
-        // The forecast was wrong for it once, and might be again.
-        guard moment.conflicts[call.id.session] != call.id.sequence else { return .slow }
         let offset: ClockOffset = machine.clockOffset
         let time = max(offset.shardTime(of: max(moment.time, tail.time)), tail.table.base.time)
         guard isNext(call.id, call.previous, call.answeredBelow) else {
@@ -110,10 +130,21 @@ private struct Run {
             tail.append(entry, number: number, isCarriedOut: false)
             return .entry(entry.bytes)
         }
-        guard let (result, rows) = try run(call.procedure, at: time, showsOnlyApplied: false) else { return .slow }
+        // The forecast was wrong for it once, and might be again.
+        if !moment.conflicts.isEmpty, moment.conflicts.contains(call.id),
+            !moment.conflicts.contains(CommandID(session: call.id.session, sequence: call.previous))
+        {
+            return .slow
+        }
+        let (found, rows) = try run(call.procedure, at: time, showsOnlyApplied: false)
+        guard let result = found else {
+            return (rows.failure as? KeysLocked).map { wait(call, for: $0.keys, number: number) } ?? .slow
+        }
         if let reply = try reply(asRead: call.procedure, result.effects, rows) {
             tail.pass(call.id)
-            return .read(reply: reply) { [preconditions = rows.preconditions] in call.entry(result.transaction, preconditions, offset, at: .v3) }
+            return .read(reply: reply) { [preconditions = rows.preconditions] in
+                call.entry(result.transaction, preconditions, offset, at: .v3)
+            }
         }
         // A refusal would cost the session's later commands a retry, and among them may be the deletes that make room.
         if moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
@@ -123,9 +154,22 @@ private struct Run {
             return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
         }
         let entry = call.entry(result.transaction, rows.preconditions, offset, at: .v3)
+        if !machine.deferred.isIdle || tail.takesLocks, case let used = Footprint(.mutation(entry.mutation)),
+            machine.deferred.overlap(used) || tail.willLock(used)
+        {
+            return wait(call, for: used, number: number)
+        }
         tail.append(entry, number: number, isCarriedOut: true)
         // The next script will probably need these keys too.
         if rows.usesUnapplied, !result.effects.isReadOnly, let changes = result.changes { try tail.stageLast(changes) }
+        return .entry(entry.bytes)
+    }
+
+    /// A script does not wait for a transaction whose decision is overdue.
+    private func wait(_ call: ProcedureCall, for keys: Footprint, number: UInt64) -> Verdict {
+        guard machine.deferred.parts.stall(keys) else { return .locked(keys) }
+        let entry: SessionCommand = call.entry(answering: CommandFailure.undecided.errorText, at: .v3)
+        tail.append(entry, number: number, isCarriedOut: true)
         return .entry(entry.bytes)
     }
 
@@ -136,20 +180,20 @@ private struct Run {
         guard procedure.isFirstAttempt, moment.isTableCurrent, effects.isReadOnly, !rows.usesExpiry else { return nil }
         guard rows.usesUnapplied else { return effects.reply }
         // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
-        guard procedure.position == .first, let (earlier, applied) = try run(procedure, at: rows.time, showsOnlyApplied: true)
+        guard procedure.position == .first, case (let earlier?, let applied) = try run(procedure, at: rows.time, showsOnlyApplied: true)
         else { return nil }
         return earlier.effects.isReadOnly && !applied.usesExpiry ? earlier.effects.reply : nil
     }
 
+    /// The result is nil if the procedure has not come to its end.
     private mutating func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool) throws
-        -> (ProcedureResult, QuickRows)?
+        -> (ProcedureResult?, QuickRows)
     {
         let rows = QuickRows(tail, machine, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
         let result = port.run(procedure, rows: rows)
-        if let failure = rows.failure, !(failure is NeedsOwnThread) { throw failure }
+        if let failure = rows.failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
         usedSteps += stepsMax - tail.table.stepsLeft
         // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
-        guard let result, rows.failure == nil, !result.isStopped else { return nil }
-        return (result, rows)
+        return (rows.failure == nil && result?.isStopped == false ? result : nil, rows)
     }
 }

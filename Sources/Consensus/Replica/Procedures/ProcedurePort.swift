@@ -9,7 +9,9 @@ package protocol ProcedurePort: AnyObject {
     var quick: (any QuickProcedurePort)? { get }
     /// The text of a script that has come as its hash; nil if this node does not have it. A text that has come along is kept.
     func text(of source: Procedure.Source) -> Bytes?
-    /// A procedure that uses another key than these has strayed.
+    /// How often `SCRIPT KILL` has been called.
+    var killCount: Int { get }
+    /// A procedure that uses another key than these needs another shard.
     func use(keys: [KeyRange])
     /// Runs a procedure on a thread of its own, one at a time. `time` is the group's, in milliseconds since 1970. Calls `completion` once, on the owner's thread. Nil if the rows could not be read,
     /// and nothing has happened.
@@ -17,6 +19,8 @@ package protocol ProcedurePort: AnyObject {
 }
 
 extension ProcedurePort {
+    package var killCount: Int { 0 }
+
     package func use(keys: [KeyRange]) {}
 }
 
@@ -86,5 +90,26 @@ package struct ProcedureResult: Sendable {
         let expected = found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) }
         return Transaction(
             conditions: effects.conditions, expected: effects.expected + expected, commands: effects.commands, reply: effects.reply)
+    }
+}
+
+extension FoundRow {
+    /// Nil for a key that does not exist.
+    package init?(_ outcome: Outcome) {
+        guard case .items(let parts) = outcome, parts.count == 3, case .value(let value?) = parts[0], case .integer(let kind) = parts[1],
+            case .integer(let instant) = parts[2]
+        else { return nil }
+        let collection = Collection.Kind(rawValue: UInt8(truncatingIfNeeded: kind)).flatMap { Collection(kind: $0, bytes: value) }
+        self.init(content: collection.map { .collection($0) } ?? .string(value), expiresAt: instant > 0 ? UInt64(instant) : nil)
+    }
+}
+
+extension [Element] {
+    /// From the answer to `Query.elements`. Nil for any other outcome.
+    package init?(_ outcome: Outcome) {
+        guard case .values(let found) = outcome else { return nil }
+        self = stride(from: 0, to: found.count - found.count % 2, by: 2).map {
+            Element(subkey: found[$0] ?? [], value: found[$0 + 1] ?? [])
+        }
     }
 }

@@ -6,11 +6,13 @@ import ShardState
 /// Carries out procedures where this node leads the shard (docs/internals/scripts.md).
 ///
 /// A procedure waits in the queue of proposals like any command. It runs on the table's thread, and sees the commands before it. Its effects
-/// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that goes to `SlowProcedures`.
+/// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that, or meets locked keys, moves
+/// to the `WaitQueue`.
 final class Procedures {
     /// About 50 µs. The event loop serves nobody else meanwhile.
     private static let stepsAtOnceMax: Int = 5000
     private static let readersMax: Int = 1024
+    private static let conflictsMax: Int = 8192
     /// If the quorum is far away, the first effects should be on their way while the next procedures run.
     private static let farJobCountMax: Int = 8
 
@@ -23,10 +25,13 @@ final class Procedures {
     private var ballot: Ballot?
     /// Nil while it would know no proposal, and after it has been wrong. Empty while a job has it.
     private var tail: LogTail.Memory?
-    private var job: (job: ProcedureJob, ballot: Ballot?)?
+    /// The verdicts of a job are void once the leader has changed, or an entry has gone before its procedures.
+    private var job: (job: ProcedureJob, isVoid: Bool)?
+    /// Locks may have ended since the scripts that have met some were last tried.
+    private var mayRetry: Bool = false
     private var unloggedUpTo: [SessionID: UInt64] = [:]
-    /// Each session's first command that has failed as out of order, until it has an outcome.
-    private var conflicts: [SessionID: UInt64] = [:]
+    /// The commands that have failed as out of order, until they have an outcome.
+    private var conflicts: Set<CommandID> = []
     /// Each session's highest procedure under any ballot. By this the leader knows a first attempt that the network has doubled.
     private var highest: [SessionID: UInt64] = [:]
     /// A node ignores an answer without an entry once it has sent the procedure again.
@@ -35,14 +40,18 @@ final class Procedures {
     /// The scripts and functions that were reads when they ran last.
     private var readers: Set<Bytes> = []
 
-    init(port: any ProcedurePort, replica: Replica, table: any TablePort, stepsMax: Int, holdTimeMax: TimeSpan) {
-        (self.port, self.replica, self.table, self.stepsMax) = (port, replica, table, stepsMax)
-        slow = SlowProcedures(port: port, replica: replica, holdTimeMax: holdTimeMax)
+    init(port: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
+        self.port = port
+        self.replica = replica
+        self.table = table
+        stepsMax = replica.limits.procedureStepsMax
+        slow = SlowProcedures(port: port, replica: replica, requestTimeout: requestTimeout)
         slow.onFinish = { [unowned self] in runNext() }
+        slow.onReorder = { [unowned self] in
+            tail = nil
+            job?.isVoid = true
+        }
     }
-
-    /// The next moment at which `tick` has something to do.
-    var deadline: Instant { slow.deadline }
 
     /// With `isHeld`, the node has to send the procedure again.
     func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
@@ -58,10 +67,10 @@ final class Procedures {
             }
         }
         for index in procedure.sources.indices { procedure.sources[index].text = port.text(of: procedure.sources[index]) }
-        guard let ballot = replica.status.leads, !isHeld, procedure.sources.allSatisfy({ $0.text != nil }) else {
+        guard replica.status.leads != nil, !isHeld, procedure.sources.allSatisfy({ $0.text != nil }) else {
             return replica.onAnswer(.refused(origin, session, sequence, replica.notLeader))
         }
-        let call = ProcedureCall(procedure, of: command, from: origin, under: ballot, workMax: replica.limits.entryWorkMax)
+        let call = ProcedureCall(procedure, of: command, from: origin, workMax: replica.limits.entryWorkMax)
         replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: bytes, call: call)
     }
 
@@ -77,57 +86,69 @@ final class Procedures {
                 !rows.usesExpiry
             else {
                 // A cache miss says nothing about the next call.
-                if rows.failure == nil || rows.failure is NeedsOwnThread { readers.remove(name) }
+                if rows.failure == nil || rows.failure is NeedsOwnThread || rows.failure is KeysLocked { readers.remove(name) }
                 return nil
             }
             return .value(result.effects.reply)
         }
     }
 
-    /// Call this in each event loop iteration.
-    func tick() {
-        slow.tick()
-        runNext()
+    /// Call this at each tick of the `WaitQueue`.
+    func checkDeadlines() {
+        mayRetry = true
+        slow.endOverdueWaits()
     }
 
-    /// Procedures wait for these. New transactions across shards would keep them waiting.
-    var awaitedKeys: [Key] { slow.awaitedKeys.values.flatMap(\.self) }
-
-    func keysWereFreed() { slow.keysWereFreed() }
+    func keysWereFreed() { mayRetry = true }
 
     func applied(_ command: AppliedCommand) {
-        guard command.kind == .entry else { return slow.keysWereFreed() }
-        slow.applied(command)
+        guard command.kind == .entry else { return keysWereFreed() }
         guard replica.status.leads != nil, followLeader() else { return }
-        if command.outcome == .failed(.outOfOrder) {
-            // `LogTail` has counted on the command, and on those behind it.
-            (tail, unloggedUpTo[command.session]) = (nil, nil)
-            conflicts[command.session] = min(command.sequence, conflicts[command.session] ?? .max)
-        } else if !conflicts.isEmpty, command.sequence >= conflicts[command.session] ?? .max {
-            conflicts[command.session] = nil
+        let id: CommandID = CommandID(session: command.session, sequence: command.sequence)
+        if case .failed(let failure) = command.outcome {
+            // A script may have waited for the locks that a refused prepare would have taken.
+            keysWereFreed()
+            if failure == .outOfOrder { return noteConflict(of: id) }
         }
+        if !conflicts.isEmpty { conflicts.remove(id) }
+    }
+
+    /// `LogTail` has counted on the command, and on those behind it.
+    private func noteConflict(of id: CommandID) {
+        tail = nil
+        unloggedUpTo[id.session] = nil
+        if conflicts.count >= Self.conflictsMax { conflicts = [] }
+        conflicts.insert(id)
     }
 
     /// Returns whether this replica leads.
     @discardableResult private func followLeader() -> Bool {
-        if ballot != replica.status.leads { (ballot, tail, unloggedUpTo, conflicts) = (replica.status.leads, nil, [:], [:]) }
+        if ballot != replica.status.leads {
+            ballot = replica.status.leads
+            tail = nil
+            job?.isVoid = true
+            unloggedUpTo = [:]
+            conflicts = []
+        }
         return ballot != nil
     }
 
-    private func runNext() {
+    /// Call this in each event loop iteration.
+    func runNext() {
         followLeader()
         if job == nil {
             if replica.proposals.firstNumber == nil { tail = nil }
-            if replica.proposals.procedureCount > 0 { startJob() }
+            if replica.proposals.waiting.procedureCount > 0, exchange(&mayRetry, with: false) { replica.proposals.retryLockedScripts() }
+            if replica.proposals.runnableCount > 0 { startJob() }
         }
-        slow.runNext()
+        slow.advance()
     }
 
     private func startJob() {
         // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
         guard let quick = port.quick, replica.status.level >= .v3, let time = replica.expiry.time else {
-            replica.proposals.resolve(reached: 0) { _, call in runSlowly(call) }
-            return
+            tail = nil
+            return replica.proposals.resolve(reached: 0) { _, _ in .waits(.awaitsThread) }
         }
         // The table lacks what earlier leaders have left in the log.
         guard replica.status.isReadable else { return }
@@ -137,34 +158,49 @@ final class Procedures {
             time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, refusesWrites: replica.status.refusesWrites,
             unloggedUpTo: unloggedUpTo, conflicts: conflicts)
         let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: quick, stepsMax: stepsMax)
-        (job, tail) = ((next, ballot), .empty)
+        job = (next, false)
+        tail = .empty
         table.run(next)
     }
 
     func jobDone() {
-        guard let (job, ballot) = job.take() else { return }
         // The lease counts only if it holds after the rows were read.
-        let hasLease = replica.nowUnderLease != nil
-        guard followLeader(), ballot == self.ballot else { return }
-        let result = job.takeResult()
+        let hasLease: Bool = replica.nowUnderLease != nil
+        followLeader()
+        guard let (job, isVoid) = job.take(), !isVoid else { return }
+        let result: ProcedureJob.Result = job.takeResult()
         if tail != nil { tail = result.tail }
-        let refused = replica.proposals.resolve(reached: result.reached) { proposal, call in
-            switch result.verdicts[proposal.number] {
-            case nil: .open
-            case .entry(let entry): propose(entry, for: call)
-            case .read(let reply, let entry): hasLease && answer(call, reply) ? .gone : propose(entry().bytes, for: call)
-            case .slow: runSlowly(call)
+        var isForecastWrong: Bool = false
+        replica.proposals.resolve(reached: result.reached) { proposal, call in
+            switch isForecastWrong ? nil : result.verdicts[proposal.number] {
+            case nil: return .open
+            case .entry(let entry):
+                guard let resolution = obstacle(to: entry, of: call) else { return log(entry, for: call) }
+                isForecastWrong = true
+                return resolution
+            case .read(let reply, let entry):
+                if hasLease, answer(call, reply) { return .gone }
+                let bytes: [UInt8] = entry().bytes
+                return obstacle(to: bytes, of: call) ?? log(bytes, for: call)
+            case .slow: return .waits(.awaitsThread)
+            case .locked(let keys): return .waits(.awaitsLocks, met: keys)
             }
         }
-        replica.refuse(refused)
+        if isForecastWrong { tail = nil }
     }
 
-    private func propose(_ entry: [UInt8], for call: ProcedureCall) -> ProposalQueue.Resolution {
+    /// Nil if the effects may enter the log.
+    private func obstacle(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
         if let refusal = replica.refusal(of: entry) {
-            tail = nil
-            replica.refuse(call, refusal)
-            return .refused
+            return log(call.entry(answering: replica.errorText(of: refusal), at: replica.status.level).bytes, for: call)
         }
+        guard let running = replica.proposals.waiting.running, case let used = ProposalSummary(entry).footprint,
+            used.overlaps(running.summary.footprint)
+        else { return nil }
+        return .waits(.behind(.script), met: used)
+    }
+
+    private func log(_ entry: [UInt8], for call: ProcedureCall) -> ProposalQueue.Resolution {
         replica.sessions.logged(call.id.sequence, of: call.id.session)
         return .entry(entry)
     }
@@ -175,20 +211,11 @@ final class Procedures {
         guard call.procedure.position == .first || !replica.sessions.hasUnapplied(call.id.session) else { return false }
         guard call.id.sequence > retriedUpTo[call.id.session] ?? 0, replica.proposals.unlogged.hasRoom(for: reply) else { return false }
         replica.proposals.unlogged.add(reply, of: call)
-        unloggedUpTo[call.id.session] = call.id.sequence
+        replica.sessions.answeredWithoutEntry(call.id)
+        unloggedUpTo[call.id.session] = max(call.id.sequence, unloggedUpTo[call.id.session] ?? 0)
         if readers.count >= Self.readersMax { readers = [] }
         if let name = call.procedure.name { readers.insert(name) }
         replica.onAnswer(.unlogged(call, reply))
         return true
     }
-
-    private func runSlowly(_ call: ProcedureCall) -> ProposalQueue.Resolution {
-        slow.add(call, hasConflicted: conflicts[call.id.session] == call.id.sequence)
-        return .slow
-    }
-}
-
-extension Procedure {
-    /// The hash of its script, or the name of its function. Nil for a transaction.
-    fileprivate var name: Bytes? { isTransaction ? nil : requests.first?.dropFirst().first }
 }

@@ -2,6 +2,11 @@ package import Commands
 package import Rows
 package import ShardState
 
+/// A long command or a transaction across shards writes these keys.
+struct KeysLocked: Error {
+    let keys: Footprint
+}
+
 /// The rows that a procedure sees on the table's thread, with plain calls and within a budget of steps. After a call has thrown, the run
 /// counts for nothing.
 package final class QuickRows {
@@ -12,7 +17,7 @@ package final class QuickRows {
     private(set) var usesUnapplied: Bool = false
     /// Whether a key or field that the procedure has used expires between the log's time and its own. Another leader might still find it.
     private(set) var usesExpiry: Bool = false
-    /// `NeedsOwnThread`, or an error of the table.
+    /// `NeedsOwnThread`, `KeysLocked`, or an error of the table.
     private(set) var failure: (any Error)?
 
     private let tail: LogTail
@@ -35,7 +40,8 @@ package final class QuickRows {
     /// The row may have expired at `time`.
     package func row(of key: Key) throws -> FoundRow? {
         try noting {
-            guard machine.transfers.serves(key), !machine.deferred.write(key) else { throw NeedsOwnThread() }
+            guard machine.transfers.serves(key) else { throw NeedsOwnThread() }
+            guard !machine.deferred.write(key) else { throw KeysLocked(keys: Footprint([key], isExclusive: true)) }
             if !tail.table.showsOnlyBase, tail.concerns(key) {
                 usesUnapplied = true
                 try tail.stage(key, &machine)

@@ -30,8 +30,10 @@ struct UnloggedReads {
 
     mutating func add(_ reply: Bytes, of call: ProcedureCall) {
         forget(below: call.answeredBelow, of: call.id.session)
-        reads[call.id.session, default: []].append(
-            Read(origin: call.origin, sequence: call.id.sequence, previous: call.previous, reply: reply))
+        // A script that has waited comes after later ones.
+        let index: Int = reads[call.id.session]?.lastIndex { $0.sequence < call.id.sequence }.map { $0 + 1 } ?? 0
+        let read: Read = Read(origin: call.origin, sequence: call.id.sequence, previous: call.previous, reply: reply)
+        reads[call.id.session, default: []].insert(read, at: index)
         byteCount += reply.count
     }
 

@@ -43,7 +43,7 @@ final class TableHashExchange {
         let result = votes.add(hash, from: node, electorate, at: replica.timing.now)
         for node in result.differing { report(.differs(node, at: hash.slot)) }
         guard let agreement = result.agreement else { return }
-        client.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value))) { _ in }
+        client.execute(.mutation(.compareTables(slot: agreement.slot.rawValue, hash: agreement.value)), of: .node) { _ in }
     }
 
     /// An operator declares one table of a dispute right. The replicas with other tables discard and rebuild them.
@@ -52,7 +52,9 @@ final class TableHashExchange {
             return completion(.error("that node's table is not among those that differ"))
         }
         let slot = dispute.slot.rawValue
-        client.execute(.mutation(dispute.isOfRows ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash))) {
+        client.execute(
+            .mutation(dispute.isOfRows ? .compareRows(slot: slot, hash: hash) : .compareTables(slot: slot, hash: hash)), of: .node
+        ) {
             completion($0.outcome == nil ? .busy("this could not be written; try again") : .done)
         }
     }

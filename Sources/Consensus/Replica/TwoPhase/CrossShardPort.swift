@@ -6,6 +6,12 @@ package import ShardState
 package protocol CrossShardPort: AnyObject {
     /// Calls `completion` once, on the caller's thread. Nil if `rows` has refused a read.
     func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void)
+    /// How often `SCRIPT KILL` has been called.
+    var killCount: Int { get }
+}
+
+extension CrossShardPort {
+    package var killCount: Int { 0 }
 }
 
 /// The rows of all shards. They may be of a state that never existed, so no result counts before the coordinator has checked them. To be
@@ -23,8 +29,15 @@ package struct CrossShardRow: Sendable {
     package let time: UInt64
     /// All elements of a small collection, ascending.
     package let elements: [Element]?
+    /// The row has not been read, and the run will be thrown away.
+    package let isGuess: Bool
 
-    package init(row: FoundRow?, time: UInt64, elements: [Element]?) { (self.row, self.time, self.elements) = (row, time, elements) }
+    package init(row: FoundRow?, time: UInt64, elements: [Element]?, isGuess: Bool = false) {
+        self.row = row
+        self.time = time
+        self.elements = elements
+        self.isGuess = isGuess
+    }
 }
 
 package struct CrossShardResult: Sendable {

@@ -24,7 +24,7 @@ final class TransactionRecovery {
         var awaited: Set<String> = []
     }
 
-    /// A coordinator that lives needs a few round trips. Recovery is safe at any time, and may only cost it another attempt.
+    /// A coordinator that lives renews its parts more often. Recovery is safe at any time, and may only cost it another attempt.
     private static let recoveryDelay: TimeSpan = .milliseconds(1000)
     private static let interval: TimeSpan = .milliseconds(100)
     private static let retryDelay: TimeSpan = .milliseconds(250)
@@ -62,15 +62,11 @@ final class TransactionRecovery {
             .map { OverdueTransaction(open: $0.open, age: now - $0.since, awaited: $0.awaited.sorted()) }
     }
 
-    /// Whether a proposal would newly lock keys that a script or a hand-over waits for. One transaction after the other would never leave them free.
-    func bars(_ command: Bytes, keys: @autoclosure () -> [Key], ranges: @autoclosure () -> [KeyBounds]) -> Bool {
-        guard SessionCommand.takesLocks(command) else { return false }
-        let (keys, ranges): ([Key], [KeyBounds]) = (keys(), ranges())
-        guard !keys.isEmpty || !ranges.isEmpty, case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation else {
-            return false
-        }
-        let locks: Footprint = step.footprint
-        return step.id.flatMap(state) == nil && (keys.contains(where: locks.uses) || ranges.contains(where: locks.uses))
+    /// The transaction's coordinator lives, and still works on it. A prepared part is recovered in any case before it would stall.
+    func renew(_ id: TransactionID) {
+        guard let part = parts[id], part.open.state == .locked || part.open.state == .prepared else { return }
+        let end: Instant = part.open.state == .locked ? .distantFuture : part.since + waitMax - Self.recoveryDelay / 2
+        parts[id]?.dueAt = max(part.dueAt, min(timing.now + Self.recoveryDelay, end))
     }
 
     func changed(_ changes: PartChanges) {

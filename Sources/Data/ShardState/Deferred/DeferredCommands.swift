@@ -82,10 +82,10 @@ package struct DeferredCommands: Sendable {
         running.contains { isConcerned($0.footprint) } || isConcerned(waitingFootprint)
     }
 
-    func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) || parts.locks.overlap(footprint) }
+    package func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) || parts.locks.overlap(footprint) }
     func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.use(range) }
     var useWholeDatabase: Bool { use(KeyBounds(lower: [], upper: [])) }
-    func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
+    package func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
     /// Which deferred commands a read has to wait for.
@@ -185,20 +185,39 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Removes the locks and prepares that wait, and that use one of these keys. While a long command runs there, that would free nothing.
-    mutating func takeLockRequests(in range: KeyBounds) -> [(id: TransactionID, request: DeferredCommand)] {
+    mutating func takeLockRequests(in range: KeyBounds) -> [DeferredCommand] {
         guard !running.contains(where: { $0.footprint.uses(range) }) else { return [] }
-        var taken: [(id: TransactionID, request: DeferredCommand)] = []
+        var taken: [DeferredCommand] = []
         waitingFootprint = Footprint()
         for command in exchange(&waiting, with: []) {
-            guard case .twoPhase(let step) = command.command.mutation, let id = step.id, command.footprint.uses(range) else {
+            guard case .twoPhase(let step) = command.command.mutation, step.id != nil, command.footprint.uses(range) else {
                 keep(command)
                 continue
             }
             byteCount -= command.command.byteCount
             mayRelease = true
-            taken.append((id, command))
+            taken.append(command)
         }
         return taken
+    }
+
+    /// Removes those of these commands that wait only for transactions. A long command that runs makes progress, so the wait for it ends.
+    mutating func cancel(_ ids: Set<CommandID>) -> [DeferredCommand] {
+        var cancelled: [DeferredCommand] = []
+        var behindRunning: Footprint = running.reduce(into: Footprint()) { $0.formUnion($1.footprint) }
+        waitingFootprint = Footprint()
+        for command in exchange(&waiting, with: []) {
+            if behindRunning.overlaps(command.footprint) {
+                behindRunning.formUnion(command.footprint)
+            } else if ids.contains(command.command.id), command.command.session != .none {
+                byteCount -= command.command.byteCount
+                mayRelease = true
+                cancelled.append(command)
+                continue
+            }
+            keep(command)
+        }
+        return cancelled
     }
 
     /// A transaction has given up locks. It may have passed waiting commands, so those must not see an earlier time than it has.

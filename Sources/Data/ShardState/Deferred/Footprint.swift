@@ -24,7 +24,7 @@ package struct Footprint: Hashable, Sendable {
     /// its own, and remove all elements.
     private static let drafts: UInt32 = 1 << UInt32(Database.count)
 
-    init() {}
+    package init() {}
 
     package init(_ command: Command) { add(command) }
 
@@ -47,7 +47,7 @@ package struct Footprint: Hashable, Sendable {
             for part in transaction.commands { add(part) }
         case .query(.read(let operation)): add(operation)
         case .mutation(.write(let write)): add(write.operation)
-        case .mutation(.removeExpired(let keys)), .mutation(.watchAbsent(let keys)): for key in keys { write(key) }
+        case .mutation(.removeExpired(let keys, _)), .mutation(.watchAbsent(let keys)): for key in keys { write(key) }
         case .query(.preconditions(let preconditions)): if preconditions.keySet != nil { wholeDatabases.read = Self.allDatabases }
         case .query(let query):
             if command.concernsAllKeys { wholeDatabases.read = Self.allDatabases }
@@ -77,7 +77,7 @@ package struct Footprint: Hashable, Sendable {
         databases.written |= Self.bit(Database(of: key))
     }
 
-    mutating func formUnion(_ other: Footprint) {
+    package mutating func formUnion(_ other: Footprint) {
         reads.formUnion(other.reads)
         writes.formUnion(other.writes)
         databases.formUnion(other.databases)
@@ -108,6 +108,12 @@ package struct Footprint: Hashable, Sendable {
 
     package func overlaps(_ other: Footprint) -> Bool { changes(other) || other.changes(self) }
 
+    /// Whether it may read a key that `other` reads.
+    package func shares(_ other: Footprint) -> Bool {
+        wholeDatabases.read & (other.wholeDatabases.read | other.databases.read) != 0 || databases.read & other.wholeDatabases.read != 0
+            || !reads.isDisjoint(with: other.reads)
+    }
+
     /// Whether it may write something that `other` reads or writes.
     private func changes(_ other: Footprint) -> Bool {
         if flushedDatabases & other.wholeDatabases.read != 0 { return true }
@@ -122,7 +128,7 @@ package struct Footprint: Hashable, Sendable {
 
     func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
 
-    var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written | flushedDatabases) & ~Self.drafts != 0 }
+    package var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written | flushedDatabases) & ~Self.drafts != 0 }
 
     package func uses(_ range: KeyBounds) -> Bool {
         usesWholeDatabase || writes.contains(where: range.contains)
@@ -154,9 +160,4 @@ extension Footprint: ByteForm {
         for key in try reader.readList() { write(key) }
         wholeDatabases = Databases(read: try reader.read(), written: try reader.read())
     }
-}
-
-extension Mutation {
-    /// Whether a split can't hand any keys over while this is deferred.
-    package var locksWholeDatabase: Bool { Footprint(.mutation(self)).usesWholeDatabase }
 }

@@ -33,7 +33,8 @@ package struct Session: Hashable, Sendable {
         if sequence < kept.base { return .failed(.alreadyAnswered) }
         if let outcome = kept[sequence] { return outcome }
         if previous >= kept.base, kept[previous] == nil { return .failed(.outOfOrder) }
-        if sequence - kept.base >= UInt64(Sessions.outcomesMax) || kept.byteCount >= Sessions.outcomeBytesMax {
+        // The lowest command is always taken. Later ones may have passed it, and their outcomes stay until it is answered.
+        if sequence - kept.base >= UInt64(Sessions.outcomesMax) || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.base {
             return .failed(.sessionFull)
         }
         return nil

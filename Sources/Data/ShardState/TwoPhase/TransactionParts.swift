@@ -54,7 +54,7 @@ package struct TransactionParts: Sendable {
     }
 
     /// Whether a transaction whose decision is overdue is in the way.
-    func stall(_ footprint: @autoclosure () -> Footprint) -> Bool {
+    package func stall(_ footprint: @autoclosure () -> Footprint) -> Bool {
         guard !stalled.isEmpty else { return false }
         let footprint: Footprint = footprint()
         return stalled.contains { byID[$0]?.open.locks.overlaps(footprint) ?? false }

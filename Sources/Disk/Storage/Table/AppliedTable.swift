@@ -358,9 +358,12 @@ struct AppliedTable: ~Copyable {
         default: break
         }
         do {
+            let wasBusy: Bool = !machine.deferred.isIdle
             let outcome = try machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [recorder] in
                 try recorder.record($0, &$1)
             }
+            if case .removeExpired(let keys, true) = command.mutation { expiry.noteSkipped(among: keys, rows, machine) }
+            if wasBusy { expiry.mayHaveFreedKeys = true }
             if case .step = command.mutation { return .step }
             if command.mutation.bringsFlush { recorder.noteFlush(in: state.owner.shardName, at: slot, outcome) }
             return AppliedCommand(

@@ -209,7 +209,7 @@ package final class TableStore: TablePort, Sendable {
             // A table that has just been opened or installed may have a clock offset.
             if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
-            if let parts = table.takePartChanges() { after.events.append(.parts(parts)) }
+            if let parts = table.takePartChanges() { after.add(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
             after.batch = table.dueBatch()
@@ -304,7 +304,7 @@ package final class TableStore: TablePort, Sendable {
     ) throws(StorageError) -> Int {
         var pending: [Query] = []
         // The replica has to know the transactions that are open at this read.
-        if let parts = table.takePartChanges() { after.events.append(.parts(parts)) }
+        if let parts = table.takePartChanges() { after.add(parts) }
         let answers = try table.answers(queries, at: time, pending: &pending)
         if !pending.isEmpty { after.events.append(.pendingQueries(pending)) }
         after.events.append(.answers(answers))
@@ -362,4 +362,10 @@ private struct TableFollowUp: Sendable {
     var batch: TableBatch?
     var needsInterval = false
     var continuations: [@Sendable () -> Void] = []
+
+    /// The leader has to know of a lock before its coordinator does, whose prepare may come at once.
+    mutating func add(_ parts: PartChanges) {
+        let start: Int = events.lastIndex { if case .parts = $0 { true } else { false } } ?? 0
+        events.insert(.parts(parts), at: events[start...].firstIndex { if case .applied = $0 { true } else { false } } ?? events.count)
+    }
 }

@@ -118,6 +118,10 @@ enum DecreeCommands {
             "decree|status", arity: 2, .anytime, .server, since: "7.2.0", "Returns the node's view of the cluster as JSON."
         ) { _, _, gateway in .gathering { reply in gateway.service.statusJSON { reply(.text($0)) } } },
         CommandSpecification(
+            "decree|waits", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
+            "Lists the commands that wait at this node, oldest first: where, for what, and for how long."
+        ) { _, _, gateway in .gathering { WaitList.gather(gateway, completion: $0) } },
+        CommandSpecification(
             "decree|trust", arity: 4, .administrative, .server, since: "7.2.0",
             "Of a shard's tables that differ, takes this node's for right; asked where status shows them."
         ) { arguments, _, _ in .administration(.trust(shard: arguments.text(2), node: arguments.text(3))) },

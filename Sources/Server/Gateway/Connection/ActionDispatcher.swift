@@ -177,7 +177,9 @@ struct ActionDispatcher {
             return handler.completed(sequence, withOwnReply: .error("ERR this node runs no scripts"))
         }
         guard let source = sources.first else {
-            gateway.service.execute(.command(.mutation(.changeLibraries(.load(loaded, policy))))) { [handler] reply in
+            gateway.service.execute(
+                .command(.mutation(.changeLibraries(.load(loaded, policy)))), connection: handler.client?.connection ?? .node
+            ) { [handler] reply in
                 guard reply == .outcome(.done) else { return handler.completed(sequence, reply, isQuery: false) }
                 handler.completed(sequence, withOwnReply: answersName ? .string(loaded.first?.name) : .ok)
             }

@@ -21,13 +21,13 @@ final class ShardOnOtherLoop: CommandExecutor {
     }
 
     /// Does what `ask` does, with fewer closures: most commands of a node come this way.
-    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let loop = shards.loop
         let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)
         loop.post(to: owner) { [members = shards.members, origin = loop.index, owner, ordinal] in
             let there = members[owner]
             let executor = there.executors[ordinal]
-            executor.execute(command, isLocal: isLocal) {
+            executor.execute(command, isLocal: isLocal, connection: connection) {
                 [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasTable] reply in
                 loop.post(to: origin) {
                     (caller.value.shard.featureLevel, caller.value.shard.hasTable) = (level, hasTable)

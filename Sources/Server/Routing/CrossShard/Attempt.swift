@@ -11,6 +11,8 @@ enum Setback {
     case conflict
     /// A shard does not have the keys, takes no locks at the moment, or wants a higher number.
     case again(ServiceReply)
+    /// These shards do not answer. The command waits for them without a thread, a line or a lock.
+    case silent([String])
     case final(ServiceReply)
 
     init(_ reply: ServiceReply) {
@@ -32,21 +34,39 @@ final class Attempt {
     /// The shards that may have its locks, and have promised nothing.
     private var locked: [String] = []
     private var hasPrepared: Bool = false
+    /// The participants, until the votes have decided or the attempt has given up on them.
+    private var voting: [String] = []
 
-    init(_ coordinator: Coordinator) { (self.coordinator, id, layout) = (coordinator, coordinator.nextID(), coordinator.layout()) }
+    /// How long locks last unless they are renewed. They keep others waiting if this node fails.
+    private static let lockTime: TimeSpan = .milliseconds(1000)
+
+    init(_ coordinator: Coordinator) {
+        self.coordinator = coordinator
+        id = coordinator.nextID()
+        layout = coordinator.layout()
+    }
 
     private var links: ShardLinks { coordinator.links }
 
     var hasLocks: Bool { !locked.isEmpty }
 
-    /// Waits for each shard's locks in the order of the names, so that no two transactions wait for each other.
-    func lock(_ locks: [String: Footprint], for time: TimeSpan, completion: @escaping (Setback?) -> Void) {
+    /// The shards that may have its locks or its undecided parts.
+    var shards: [String] { hasPrepared ? voting : locked }
+
+    /// Tells their leaders that the coordinator lives.
+    func renew() { for shard in shards { links.renew(id, at: shard) } }
+
+    /// Waits for each shard's locks in the order of the names, so that no two transactions wait for each other. A leader below feature level 4
+    /// ignores renewals, so its locks have to last for the later shards' locks and for `runTime`.
+    func lock(_ locks: [String: Footprint], runTime: TimeSpan, completion: @escaping (Setback?) -> Void) {
         guard let shard = locks.keys.min(), let footprint = locks[shard] else { return completion(nil) }
         invariant(!hasPrepared && locked.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
         locked.append(shard)
-        links.write(.lock(id, footprint, milliseconds: UInt32(clamping: Int64(time.milliseconds))), to: shard) { [self] reply in
+        let unrenewed: TimeSpan = links.takesRenewals(shard) ? .zero : runTime * 2 + Self.lockTime / 2 * Int64(locks.count - 1)
+        links.write(.lock(id, footprint, milliseconds: UInt32(clamping: Int64((Self.lockTime + unrenewed).milliseconds))), to: shard) {
+            [self] reply in
             guard reply == .outcome(.done) else { return completion(setback(reply.ofLoggedRead)) }
-            lock(locks.filter { $0.key != shard }, for: time, completion: completion)
+            lock(locks.filter { $0.key != shard }, runTime: runTime, completion: completion)
         }
     }
 
@@ -70,10 +90,13 @@ final class Attempt {
         invariant(!hasPrepared, "an identity is prepared once")
         hasPrepared = true
         let participants: [String] = parts.keys.sorted()
+        voting = participants
         let waiting: String? = mayWait && locked.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
         abort(in: locked.filter { parts[$0] == nil })
-        var (votes, outcomes): (Votes, [String: [Outcome]]) = (Votes(on: id, of: participants), [:])
-        var (answered, doubt): ([String], ServiceReply?) = ([], nil)
+        var votes: Votes = Votes(on: id, of: participants)
+        var outcomes: [String: [Outcome]] = [:]
+        var answered: [String] = []
+        var doubt: ServiceReply?
         for case (let shard, let part?) in participants.map({ ($0, parts[$0]) }) {
             let prepare: PrepareRequest = PrepareRequest(
                 id: id, participants: participants, mayWait: shard == waiting, ranges: part.ranges, transaction: part.transaction)
@@ -84,6 +107,7 @@ final class Attempt {
                 // An abort must not pass its prepare, so each shard gets it after its answer.
                 let mayHaveLocks: Bool = if case .prepared? = vote { true } else { vote == nil || locked.contains(shard) }
                 answered.append(mayHaveLocks ? shard : "")
+                if votes.decision != nil || doubt != nil { voting = [] }
                 switch votes.decision {
                 case .commit(_, let slots)?: finish(parts, slots, outcomes, committed: committed, failed: failed)
                 case _?:

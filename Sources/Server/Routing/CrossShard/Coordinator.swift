@@ -19,15 +19,29 @@ package struct TransactionCounts: Hashable, Sendable {
     package init() {}
 
     package mutating func add(_ other: TransactionCounts) {
-        (committed, read, failed) = (committed + other.committed, read + other.read, failed + other.failed)
-        (conflicts, waits) = (conflicts + other.conflicts, waits + other.waits)
+        committed += other.committed
+        read += other.read
+        failed += other.failed
+        conflicts += other.conflicts
+        waits += other.waits
     }
 }
 
-/// Carries out the commands of this event loop's clients whose keys lie in several shards (docs/internals/transactions.md, "Transactions across shards").
+/// Something that a coordinator has begun, and that may have to wait.
+protocol CoordinatedTask: AnyObject {
+    var startedAt: Instant { get }
+    var wait: Wait { get }
+    /// Called four times a second, once the task has lasted for that long.
+    func tick()
+}
+
+/// Carries out the commands of this event loop's clients whose keys lie in several shards (docs/internals/transactions.md).
 /// It keeps nothing that a recovery would need.
 final class Coordinator {
     typealias Completion = (ServiceReply) -> Void
+
+    /// A leader ends locks and recovers prepares that have not been renewed for a second.
+    private static let tickInterval: TimeSpan = .milliseconds(250)
 
     let port: any CrossShardPort
     let clock: RouterClock
@@ -38,9 +52,17 @@ final class Coordinator {
     private let identity: UInt64
     private var lastNumber: UInt64 = 0
     private let lines: KeyLines = KeyLines()
+    private var readers: ReadingScripts = ReadingScripts()
+    /// By ascending numbers, so that they tick in the order of their starts.
+    private var tasks: [UInt64: any CoordinatedTask] = [:]
+    private var lastTask: UInt64 = 0
+    private var isTicking: Bool = false
 
     init(_ router: Router, port: any CrossShardPort, clock: RouterClock, identity: UInt64) {
-        (self.router, self.port, self.clock, self.identity) = (router, port, clock, identity)
+        self.router = router
+        self.port = port
+        self.clock = clock
+        self.identity = identity
         links = ShardLinks(clock: clock) { [weak router] in router?.plainShard(ShardID(name: $0)) }
         decisions = Decisions(links, clock: clock)
         lines.start = { [unowned self] in start($0) }
@@ -48,6 +70,10 @@ final class Coordinator {
 
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
     var handOverMax: TimeSpan { router.handOverMax }
+    /// How long a write may wait in a line, and how long a script may take with all its round trips.
+    var timeMax: TimeSpan { requestTimeout * 4 }
+
+    var waits: [Wait] { tasks.values.map(\.wait) + lines.waits(at: clock.now()) }
 
     func layout() -> ShardLayout { router.layout() }
 
@@ -60,24 +86,80 @@ final class Coordinator {
     func pass(floor: UInt64) { lastNumber = max(lastNumber, floor) }
 
     /// The reply is `ServiceReply.belowLevel` if a shard takes no part in transactions yet. Nothing has happened then.
-    func execute(_ command: Command, completion: @escaping Completion) {
-        guard case .mutation(let mutation) = command else { return CrossShardCommand(command, self, completion: completion).begin() }
-        lines.add(KeyLines.Write(mutation, layout(), arrivedAt: clock.now(), completion: completion))
+    func execute(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) {
+        guard case .mutation(let mutation) = command, !isReader(command) else {
+            return CrossShardCommand(command, of: connection, self, completion: completion).begin()
+        }
+        let write: KeyLines.Write = KeyLines.Write(mutation, of: connection, layout(), arrivedAt: clock.now(), completion: completion)
+        guard write.shards.contains(where: links.isSilent) else { return lines.add(write) }
+        // A wait for a lost shard must not hold a line.
+        ShardProbe(write, self) { [self] failure in
+            guard let failure else { return lines.add(write) }
+            if failure != .belowLevel { counts.failed += 1 }
+            completion(failure)
+        }.begin()
     }
 
     private func start(_ batch: KeyLines.Batch) {
-        CrossShardCommand(batch.commands.batched, self) { [self] reply in
-            // Those behind it would each wait for the same shard in turn.
-            let isUnreachable: Bool =
-                if case .failed(.unavailable) = reply { true } else if case .failed(.indeterminate) = reply { true } else { false }
-            lines.finish(batch, with: reply, refusingBefore: isUnreachable ? clock.now() - requestTimeout / 2 : nil)
-        }.begin()
+        let command: CrossShardCommand = CrossShardCommand(batch.commands.batched, of: batch.connection, self) { [self] in
+            lines.finish(batch, with: $0)
+        }
+        command.onSilence = { [self] in lines.release(batch) }
+        command.begin()
     }
+
+    // MARK: Scripts that only read
+
+    func isReader(_ command: Command) -> Bool { command.scriptName.map(readers.include) ?? false }
+
+    /// Once a script is known to read, its calls need not wait for each other.
+    func record(_ command: Command, hasWritten: Bool) {
+        guard let name = command.scriptName, readers.record(name, hasWritten: hasWritten) else { return }
+        for write in lines.remove(where: { Command.mutation($0.mutation).scriptName == name }) {
+            CrossShardCommand(.mutation(write.mutation), of: write.connection, self, completion: write.completion).begin()
+        }
+    }
+
+    // MARK: Tasks
+
+    /// Returns the number for `end`.
+    func begin(_ task: any CoordinatedTask) -> UInt64 {
+        lastTask += 1
+        tasks[lastTask] = task
+        scheduleTick()
+        return lastTask
+    }
+
+    func end(task number: UInt64) { tasks[number] = nil }
+
+    private func scheduleTick() {
+        guard !tasks.isEmpty, !exchange(&isTicking, with: true) else { return }
+        clock.later(Self.tickInterval) { [weak self] in self?.tick() }
+    }
+
+    private func tick() {
+        let now: Instant = clock.now()
+        for number in tasks.keys.sorted() {
+            if let task = tasks[number], now - task.startedAt >= Self.tickInterval { task.tick() }
+        }
+        for write in lines.remove(where: { now - $0.arrivedAt >= timeMax }) {
+            counts.failed += 1
+            write.completion(.failed(.busy("earlier commands have used its keys for too long: nothing happened")))
+        }
+        isTicking = false
+        scheduleTick()
+    }
+}
+
+extension Command {
+    fileprivate var scriptName: Bytes? { if case .mutation(.procedure(let procedure)) = self { procedure.name } else { nil } }
 }
 
 extension ServiceReply {
     static let belowLevel: ServiceReply = .failed(.below(.v3))
     static let behindSilentShard: ServiceReply = .failed(.unavailable("a shard of these keys does not answer: nothing happened"))
+
+    static func scriptError(_ text: String) -> ServiceReply { .outcome(.value(Procedure.reply(error: text))) }
 
     /// Nothing has happened, and less at once may succeed.
     var isTooLarge: Bool {

@@ -6,16 +6,16 @@ import ShardState
 
 /// Carries out one command across shards, in as many attempts as it takes. It hopes that no other command is in its way, and after a conflict
 /// it locks first.
-final class CrossShardCommand {
+final class CrossShardCommand: CoordinatedTask {
     /// A command gets this many, however long they take.
     private static let attemptsMin: Int = 4
     /// A script that meets other keys each time gets whole shards after this many conflicts.
     private static let conflictsBeforeAllKeys: Int = 4
-    /// How long locks last besides the time of the run. They keep others waiting if this node fails.
-    private static let lockTime: TimeSpan = .milliseconds(1000)
-    /// They also last while the later shards are locked, at most so long for each.
-    private static let lockingTimeMax: TimeSpan = .milliseconds(500)
 
+    let startedAt: Instant
+    /// Called when the command begins to wait for a shard that does not answer.
+    var onSilence: (() -> Void)?
+    private let connection: ConnectionID
     private let command: Command
     private let coordinator: Coordinator
     private let completion: (ServiceReply) -> Void
@@ -29,27 +29,73 @@ final class CrossShardCommand {
     private var needsRun: Bool = false
     private var firstRefusedAt: Instant?
     private var runTime: TimeSpan = .zero
-    private var lockingTime: TimeSpan = .zero
+    /// The last run has written nothing, or the script is known not to write.
+    private var onlyReads: Bool
+    /// The engine's count of kills when the script first ran.
+    private var killCount: Int?
+    /// How long a read of a silent shard may keep a thread. It doubles, since the read may just be long.
+    private var silenceMax: TimeSpan = ShardLinks.silenceMax
+    private var taskNumber: UInt64 = 0
+    private var attempt: Attempt?
+    /// Set during a run.
+    private var view: CrossShardView?
+    private var waitsFor: Wait.Reason = .shards
 
-    init(_ command: Command, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
+    init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
         // Every participant has feature level 3.
         self.command = Corrections.applied(to: command)
-        (self.coordinator, self.completion, deadline) = (coordinator, completion, coordinator.clock.now() + coordinator.requestTimeout)
-        (keys, concernsAllKeys) = (Set(command.usedKeys), command.concernsAllKeys)
+        self.connection = connection
+        self.coordinator = coordinator
+        self.completion = completion
+        startedAt = coordinator.clock.now()
+        deadline = startedAt + coordinator.requestTimeout
+        keys = Set(command.usedKeys)
+        concernsAllKeys = command.concernsAllKeys
+        onlyReads = if case .query = command { true } else { coordinator.isReader(command) }
+    }
+
+    var wait: Wait {
+        Wait(.coordinator, for: waitsFor, age: coordinator.clock.now() - startedAt, key: command.usedKeys.first, connection: connection)
     }
 
     private var mayWrite: Bool { if case .mutation = command { true } else { false } }
+    private var isScript: Bool { if case .mutation(.procedure) = command { true } else { false } }
+    private var isKilled: Bool { killCount.map { $0 != coordinator.port.killCount } ?? false }
 
     /// Locks cost entries, which a read has none of otherwise.
-    private var locksFirst: Bool { conflictCount >= (mayWrite ? 1 : 2) }
+    private var locksFirst: Bool { conflictCount >= (onlyReads ? 2 : 1) }
 
     /// Locks keep no field from expiring, and a table may have forgotten which keys it has made. Then the check of a read fails each time,
     /// and only a prepare gives it one instant.
     private var preparesRead: Bool { conflictCount >= 3 }
 
     func begin() {
+        taskNumber = coordinator.begin(self)
+        beginAttempt()
+    }
+
+    func tick() {
+        guard let attempt else { return }
+        attempt.renew()
+        if onSilence != nil, Set(keys.compactMap(attempt.layout.holder)).contains(where: coordinator.links.isSilent) { onSilence.take()?() }
+        guard let view else { return }
+        if isScript, coordinator.clock.now() - startedAt >= coordinator.timeMax {
+            let time: Int = Int(coordinator.timeMax.milliseconds)
+            view.abandon(.final(.scriptError("ERR the script has run for \(time) ms with its reads of other shards: nothing was written")))
+        } else if isKilled {
+            view.abandon(.final(.scriptError(Procedure.killedText)))
+        } else if case let silent = view.silentShards(awaitedFor: silenceMax), !silent.isEmpty {
+            silenceMax = silenceMax * 2
+            view.abandon(.silent(silent))
+        }
+    }
+
+    private func beginAttempt() {
+        guard !isKilled else { return finish(.scriptError(Procedure.killedText)) }
         attemptCount += 1
+        waitsFor = .shards
         let attempt: Attempt = Attempt(coordinator)
+        self.attempt = attempt
         if command.usedKeys.isEmpty { keys.insert(attempt.layout.firstKey) }
         attempt.layout.locate(concernsAllKeys ? nil : keys) { [self] failure in
             if let failure { return finish(failure) }
@@ -105,33 +151,45 @@ final class CrossShardCommand {
 
     private func locks(_ layout: ShardLayout) -> [String: Footprint] {
         guard locksFirst else { return [:] }
-        if concernsAllKeys { return layout.ranges.mapValues { _ in .allKeys(isExclusive: mayWrite) } }
+        if concernsAllKeys { return layout.ranges.mapValues { _ in .allKeys(isExclusive: !onlyReads) } }
         var grouped: [String: [Key]] = [:]
         for key in keys { if let shard = layout.holder(of: key) { grouped[shard, default: []].append(key) } }
         let takesAllKeys: Bool = conflictCount >= Self.conflictsBeforeAllKeys
-        return grouped.mapValues { takesAllKeys ? .allKeys(isExclusive: mayWrite) : Footprint($0, isExclusive: mayWrite) }
+        return grouped.mapValues { takesAllKeys ? .allKeys(isExclusive: !onlyReads) : Footprint($0, isExclusive: !onlyReads) }
     }
 
     private func run(_ attempt: Attempt) {
         let named: [Key] = command.usedKeys
-        let view: CrossShardView = CrossShardView(attempt, coordinator.links, firstKey: named.first)
-        // No thread waits for the keys that the command names.
-        view.find(named) { [self] rows in
-            guard rows != nil else { return ran(nil, view, attempt) }
-            let startedAt: Instant = coordinator.clock.now()
-            coordinator.port.run(command, rows: view) { [self] result in
-                runTime = max(runTime, coordinator.clock.now() - startedAt)
-                ran(result, view, attempt)
-            }
+        let view: CrossShardView = CrossShardView(attempt, coordinator.links, firstKey: named.first, mayGuess: isScript)
+        self.view = view
+        // No thread waits for the keys that the command names, or that earlier attempts have used.
+        view.find(named, andProbably: keys.subtracting(named).sorted { $0.precedes($1) }) { [self] in run(on: view, attempt) }
+    }
+
+    private func run(on view: CrossShardView, _ attempt: Attempt) {
+        guard view.failure == nil else { return ran(nil, view, attempt) }
+        let runsSince: Instant = coordinator.clock.now()
+        if isScript { killCount = killCount ?? coordinator.port.killCount }
+        waitsFor = .run
+        coordinator.port.run(command, rows: view) { [self] result in
+            runTime = max(runTime, coordinator.clock.now() - runsSince)
+            waitsFor = .shards
+            if isKilled, result?.writes.isEmpty != false || view.hasGuessed { view.abandon(.final(.scriptError(Procedure.killedText))) }
+            guard view.hasGuessed, view.failure == nil else { return ran(result, view, attempt) }
+            view.findGuessed { [self] in run(on: view, attempt) }
         }
     }
 
     private func ran(_ result: CrossShardResult?, _ view: CrossShardView, _ attempt: Attempt) {
+        self.view = nil
+        if view.failure == nil { view.forgetUnused() }
         keys.formUnion(view.wantedKeys)
         concernsAllKeys = concernsAllKeys || view.listsKeys || result?.writes.contains(where: \.isFlush) == true
         guard let result, view.failure == nil else {
             return failed(view.failure ?? .final(.failed(.unavailable("the rows can't be read now: nothing happened"))), releasing: attempt)
         }
+        if isScript { onlyReads = result.writes.isEmpty }
+        coordinator.record(command, hasWritten: !result.writes.isEmpty)
         // A prepare would be refused for a watched key that the run has found changed.
         guard !result.writes.isEmpty || preparesRead && view.needsCheck && command.watchedKeys.isEmpty else {
             return view.check { [self] setback in
@@ -161,18 +219,12 @@ final class CrossShardCommand {
         // A prepare of whole shards would keep all their keys locked for one that is down.
         coordinator.links.check(Set(locks.keys).union(others).sorted(), asksAll: concernsAllKeys) { [self] failure in
             if let failure { return failed(Setback(failure), releasing: attempt) }
-            let startedAt: Instant = coordinator.clock.now()
-            attempt.lock(locks, for: Self.lockTime + runTime * 2 + timeToLock(locks.keys.sorted().dropFirst())) { [self] setback in
-                lockingTime = max(lockingTime, coordinator.clock.now() - startedAt)
+            waitsFor = .locks
+            attempt.lock(locks, runTime: runTime) { [self] setback in
+                waitsFor = .shards
                 if let setback { failed(setback, releasing: attempt) } else { then() }
             }
         }
-    }
-
-    /// A lock takes the round trip of a read, and that of a commit.
-    private func timeToLock(_ shards: ArraySlice<String>) -> TimeSpan {
-        let expected: TimeSpan = shards.reduce(.zero) { $0 + coordinator.links.readTime(of: $1) * 2 }
-        return min(max(expected, lockingTime) * 2, Self.lockingTimeMax * Int64(shards.count))
     }
 
     private func failed(_ setback: Setback, releasing attempt: Attempt) {
@@ -185,22 +237,34 @@ final class CrossShardCommand {
         switch setback {
         case .final(let reply) where reply.isTooLarge && !mayWrite && preparesRead && !needsRun:
             needsRun = true
-            begin()
+            beginAttempt()
         case .final(let reply): finish(reply)
         case .conflict:
             conflictCount += 1
             coordinator.counts.conflicts += 1
-            if isOver { finish(.failed(.busy("other commands have used its keys again and again: nothing happened"))) } else { begin() }
+            if isOver {
+                finish(.failed(.busy("other commands have used its keys again and again: nothing happened")))
+            } else {
+                beginAttempt()
+            }
+        case .silent(let shards):
+            onSilence.take()?()
+            waitsFor = .silentShard
+            guard !isOver else { return finish(.behindSilentShard) }
+            coordinator.links.check(shards) { [self] failure in if let failure { finish(failure) } else { beginAttempt() } }
         case .again(let reply):
+            // A leader refuses a prepare that may not wait for a script. A lock waits there.
+            if case .failed(.busy) = reply, mayWrite { conflictCount = max(conflictCount, 1) }
             // A command that has spent its time in a queue still gets that of a hand-over.
             let since: Instant = firstRefusedAt ?? coordinator.clock.now()
             firstRefusedAt = since
             guard !isOver || coordinator.clock.now() < since + coordinator.handOverMax else { return finish(reply) }
-            coordinator.clock.later(RouterClock.retryDelay * Int64(min(attemptCount, 10))) { [self] in begin() }
+            coordinator.clock.later(RouterClock.retryDelay * Int64(min(attemptCount, 10))) { [self] in beginAttempt() }
         }
     }
 
     private func finish(_ reply: ServiceReply, hasWritten: Bool = false) {
+        coordinator.end(task: taskNumber)
         switch reply {
         case .belowLevel: break
         case .outcome where hasWritten: coordinator.counts.committed += 1

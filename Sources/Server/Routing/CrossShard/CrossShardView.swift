@@ -6,6 +6,9 @@ import ShardState
 import Sharding
 
 /// The shards as one attempt of a command reads them. It remembers what it has found, so that the prepares or a last read can check it.
+///
+/// A script may name its keys only as it runs, and each would cost a round trip. So after a few misses the view takes missing keys for absent,
+/// and collects them. Such a *dry run* is thrown away: the keys are fetched together, and the script runs again.
 final class CrossShardView: CrossShardRows {
     private struct Found {
         let key: Key
@@ -26,10 +29,26 @@ final class CrossShardView: CrossShardRows {
 
     /// What one command may read of all shards together.
     private static let bytesMax: Int = 128 << 20
+    /// Most scripts miss few keys, and should run once.
+    private static let freeMissCount: Int = 2
+    /// Dry runs do not help a script in which each key depends on the one before.
+    private static let dryRunsMax: Int = 6
+    private static let guessesMax: Int = 65_536
+    private static let keysAtOnce: Int = 4096
 
     private(set) var failure: Setback?
     /// The keys that the command has asked for, also in vain.
-    private(set) var wantedKeys: [Key] = []
+    private(set) var wantedKeys: Set<Key> = []
+    /// The keys that the present run has taken for absent.
+    private var guessed: [Key] = []
+    /// The keys that were fetched in advance, and that no run has asked for since.
+    private var unused: Set<Key> = []
+    private var missCount: Int = 0
+    private var dryRunsLeft: Int
+    /// Answers that a further run need not ask for again.
+    private var answers: [Query: Outcome] = [:]
+    /// The read that is under way, and what ends it without an answer.
+    private var open: (shards: [String], since: Instant, orElse: () -> Void)?
     private(set) var listsKeys: Bool = false
     private let attempt: Attempt
     private let links: ShardLinks
@@ -43,30 +62,93 @@ final class CrossShardView: CrossShardRows {
     private var readCount: Int = 0
     private var byteCount: Int = 0
 
-    init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?) { (self.attempt, self.links, librariesKey) = (attempt, links, firstKey) }
+    init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?, mayGuess: Bool) {
+        self.attempt = attempt
+        self.links = links
+        librariesKey = firstKey
+        dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
+    }
 
     private var layout: ShardLayout { attempt.layout }
 
-    // MARK: Reading
+    /// Whether the present run is a dry one.
+    var hasGuessed: Bool { !guessed.isEmpty }
+
+    /// The silent shards of a read that has been under way for this long.
+    func silentShards(awaitedFor time: TimeSpan) -> [String] {
+        guard let open, links.clock.now() - open.since >= time else { return [] }
+        return open.shards.filter(links.isSilent)
+    }
+
+    /// Ends the read that is under way, and refuses all later ones.
+    func abandon(_ setback: Setback) {
+        failure = setback
+        open.take()?.orElse()
+    }
+
+    // MARK: Reading rows
 
     func find(_ keys: [Key], completion: @escaping ([CrossShardRow]?) -> Void) {
+        let missing: [Key] = keys.filter { byKey[$0] == nil }
+        if !missing.isEmpty { missCount += 1 }
+        guard missing.isEmpty || missCount <= Self.freeMissCount || dryRunsLeft == 0 || failure != nil else {
+            guessed += missing
+            unused.subtract(keys)
+            let time: UInt64 = shards.values.map(\.moment.time).max() ?? 0
+            return completion(
+                guessed.count > Self.guessesMax
+                    ? nil : keys.map { byKey[$0]?.shown ?? CrossShardRow(row: nil, time: time, elements: nil, isGuess: true) })
+        }
+        unused.subtract(keys)
+        fetch(keys) { [self] in completion(failure == nil ? keys.compactMap { byKey[$0]?.shown } : nil) }
+    }
+
+    /// Fetches rows before a run. It may not need the probable ones, so a shard that lacks them or is silent is not asked.
+    func find(_ keys: [Key], andProbably probable: [Key], then: @escaping () -> Void) {
+        let reachable: [Key] = probable.filter { byKey[$0] == nil && layout.holder(of: $0).map(links.isSilent) == false }
+        unused.formUnion(reachable)
+        fetch(keys + reachable.prefix(Self.keysAtOnce)) { [self] in
+            guard failure == nil, reachable.count > Self.keysAtOnce else { return then() }
+            find([], andProbably: Array(reachable.dropFirst(Self.keysAtOnce)), then: then)
+        }
+    }
+
+    /// Fetches what a dry run has lacked.
+    func findGuessed(then: @escaping () -> Void) {
+        let keys: [Key] = exchange(&guessed, with: [])
+        find([], andProbably: keys) { [self] in
+            // The next run has to ask for a key that can't be fetched, and so fails if it needs it.
+            dryRunsLeft = keys.count > 1 && keys.allSatisfy { byKey[$0] != nil } ? dryRunsLeft - 1 : dryRunsLeft / 4
+            then()
+        }
+    }
+
+    /// A key that no run has used is no condition, and its shard need not take part.
+    func forgetUnused() {
+        guard !unused.isEmpty else { return }
+        wantedKeys.subtract(unused)
+        for (name, shard) in shards {
+            let used: [Found] = shard.found.filter { !unused.contains($0.key) }
+            let isNeeded: Bool = !used.isEmpty || shard.found.isEmpty || shard.preconditions != Preconditions(time: shard.moment.time)
+            if isNeeded { shards[name]?.found = used } else { shards[name] = nil }
+        }
+    }
+
+    private func fetch(_ keys: [Key], then: @escaping () -> Void) {
         var seen: Set<Key> = []
         let missing: [Key] = keys.filter { byKey[$0] == nil && seen.insert($0).inserted }
-        wantedKeys += missing
-        guard let grouped = grouped(missing) else { return completion(nil) }
-        guard failure == nil else { return completion(nil) }
+        wantedKeys.formUnion(missing)
+        guard let grouped = grouped(missing), failure == nil else { return then() }
         let inHalves: () -> Void = { [self] in
-            guard case .final(let reply)? = failure, reply.isTooLarge, missing.count > 1, byteCount <= Self.bytesMax else {
-                return completion(nil)
-            }
+            guard case .final(let reply)? = failure, reply.isTooLarge, missing.count > 1, byteCount <= Self.bytesMax else { return then() }
             failure = nil
-            find(Array(missing.prefix(missing.count / 2))) { [self] _ in find(keys, completion: completion) }
+            fetch(Array(missing.prefix(missing.count / 2))) { [self] in fetch(keys, then: then) }
         }
         ask(grouped.mapValues { read(of: $0, wantsRows: true) }, orElse: inHalves) { [self] answers in
             for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
                 for (index, key) in (grouped[shard] ?? []).enumerated() { remember(key, at: index, of: answer, shard) }
             }
-            completion(keys.compactMap { byKey[$0]?.shown })
+            then()
         }
     }
 
@@ -86,7 +168,17 @@ final class CrossShardView: CrossShardRows {
         shards[shard]?.found.append(found)
     }
 
+    // MARK: Other queries
+
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+        if let known = answers[query] { return completion(failure == nil ? known : nil) }
+        fetchAnswer(query) { [self] outcome in
+            if dryRunsLeft > 0 { answers[query] = outcome }
+            completion(outcome)
+        }
+    }
+
+    private func fetchAnswer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
         switch query {
         case .elements(let number, let range, let limit):
             guard collections.indices.contains(Int(clamping: number) - 1) else { return completion(.values([])) }
@@ -121,7 +213,7 @@ final class CrossShardView: CrossShardRows {
     }
 
     private func versions(of keys: [Key], _ completion: @escaping (Outcome?) -> Void) {
-        wantedKeys += keys
+        wantedKeys.formUnion(keys)
         guard let grouped = grouped(keys) else { return completion(nil) }
         ask(grouped.mapValues { read(of: [], .modifiedSlots(keys: $0)) }, orElse: { completion(nil) }) { answers in
             var versions: [Key: Int64?] = [:]
@@ -196,9 +288,13 @@ final class CrossShardView: CrossShardRows {
 
     private func ask(_ reads: [String: PartRead], orElse: @escaping () -> Void, then: @escaping (InstantRead.Answers) -> Void) {
         guard failure == nil else { return orElse() }
+        let silent: [String] = reads.keys.filter(links.isSilent).sorted()
+        guard silent.isEmpty else { return fail(.silent(silent), orElse) }
         readCount += reads.count
         let askedAt: Instant = links.clock.now()
-        InstantRead(links: links) { [self] in fail($0, orElse) }.ask(reads) { [self] answers in
+        open = (reads.keys.sorted(), askedAt, orElse)
+        InstantRead(links: links) { [self] in if open.take() != nil { fail($0, orElse) } }.ask(reads) { [self] answers in
+            guard open.take() != nil else { return }
             for (shard, answer) in answers {
                 if shards[shard] == nil {
                     shards[shard] = Shard(

@@ -11,25 +11,39 @@ import Sharding
 final class KeyLines {
     final class Write {
         let mutation: Mutation
+        let connection: ConnectionID
         let keys: [Key]
+        /// The shards that had its keys when it arrived.
+        let shards: Set<String>
         let arrivedAt: Instant
         let completion: (ServiceReply) -> Void
+        fileprivate let byteCount: Int
         /// Nil if it has to go alone.
         fileprivate var kind: Kind?
+        /// The index of the key that was last in its way. The next check begins there, so that all checks together are linear in its keys.
+        fileprivate var blockedAt: Int = 0
 
-        init(_ mutation: Mutation, _ layout: ShardLayout, arrivedAt: Instant, completion: @escaping (ServiceReply) -> Void) {
-            (self.mutation, self.arrivedAt, self.completion) = (mutation, arrivedAt, completion)
+        init(
+            _ mutation: Mutation, of connection: ConnectionID, _ layout: ShardLayout, arrivedAt: Instant,
+            completion: @escaping (ServiceReply) -> Void
+        ) {
+            self.mutation = mutation
+            self.connection = connection
+            self.arrivedAt = arrivedAt
+            self.completion = completion
+            byteCount = mutation.byteCount
             var seen: Set<Key> = []
             keys = mutation.keys.all.filter { seen.insert($0).inserted }
+            shards = Set(keys.compactMap(layout.holder))
             guard let batchKind = BatchKind.of(.mutation(mutation), layout) else { return }
             let needsRoom: Bool = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
-            kind = Kind(shards: Set(keys.map(layout.cluster.ordinal)), needsRoom: needsRoom, batchKind: batchKind)
+            kind = Kind(shards: shards, needsRoom: needsRoom, batchKind: batchKind)
         }
     }
 
     /// Writes of one kind fail for the same reasons.
     fileprivate struct Kind: Equatable {
-        let shards: Set<Int?>
+        let shards: Set<String>
         let needsRoom: Bool
         let batchKind: BatchKind
     }
@@ -38,6 +52,7 @@ final class KeyLines {
         fileprivate var writes: [Write] = []
 
         var commands: [Command] { writes.map { .mutation($0.mutation) } }
+        var connection: ConnectionID { writes[0].connection }
     }
 
     private static let batchBytesMax: Int = 64 << 10
@@ -45,66 +60,104 @@ final class KeyLines {
     var start: (Batch) -> Void = { _ in }
     private var owners: [Key: Batch] = [:]
     private var lines: [Key: Deque<Write>] = [:]
+    /// The writes in the lines, each with the number of its arrival.
+    private var waiting: [ObjectIdentifier: (number: Int, write: Write)] = [:]
+    private var lastNumber: Int = 0
     /// A batch may finish while it is started. This queue keeps the stack flat.
     private var ready: Deque<Batch> = []
     private var isStarting: Bool = false
 
     func add(_ write: Write) {
+        enter(write)
         for key in write.keys { lines[key, default: []].append(write) }
         admit(write)
         startReady()
     }
 
-    /// Writes that have waited for it since before `moment` get its failure too.
-    func finish(_ batch: Batch, with reply: ServiceReply, refusingBefore moment: Instant?) {
+    func finish(_ batch: Batch, with reply: ServiceReply) {
         let keys: [Key] = batch.writes.flatMap(\.keys)
-        for key in keys { owners[key] = nil }
         if batch.writes.count > 1, reply.isTooLarge { separate(exchange(&batch.writes, with: [])) }
-        var (free, refused): ([Key], [Write]) = (keys.reversed(), [])
-        while let key = free.popLast() {
-            guard let next = lines[key]?.first else { continue }
-            if let moment, next.arrivedAt < moment, isNext(next, in: nil) {
-                leaveLines(next)
-                refused.append(next)
-                free += next.keys
-            } else {
-                admit(next)
-            }
-        }
+        free(keys, of: batch)
         for (write, own) in zip(batch.writes, batch.commands.replies(from: reply)) { write.completion(own) }
-        for write in refused { write.completion(.behindSilentShard) }
         startReady()
     }
+
+    /// Lets later writes go ahead of a batch that waits for a silent shard.
+    func release(_ batch: Batch) {
+        free(batch.writes.flatMap(\.keys), of: batch)
+        startReady()
+    }
+
+    /// Takes writes out of the lines, in the order of their arrival. The caller has to answer them.
+    func remove(where isRemoved: (Write) -> Bool) -> [Write] {
+        let removed: [Write] = waiting.values.filter { isRemoved($0.write) }.sorted { $0.number < $1.number }.map(\.write)
+        for write in removed { waiting[ObjectIdentifier(write)] = nil }
+        var seen: Set<Key> = []
+        let keys: [Key] = removed.flatMap(\.keys).filter { seen.insert($0).inserted }
+        for key in keys {
+            lines[key]?.removeAll { waiting[ObjectIdentifier($0)] == nil }
+            if lines[key]?.isEmpty == true { lines[key] = nil }
+        }
+        admitNext(of: keys)
+        startReady()
+        return removed
+    }
+
+    func waits(at now: Instant) -> [Wait] {
+        waiting.values.map(\.write).map {
+            Wait(.coordinator, for: .earlierWriter, age: now - $0.arrivedAt, key: $0.keys[$0.blockedAt], connection: $0.connection)
+        }
+    }
+
+    private func enter(_ write: Write) {
+        lastNumber += 1
+        waiting[ObjectIdentifier(write)] = (lastNumber, write)
+    }
+
+    private func free(_ keys: [Key], of batch: Batch) {
+        for key in keys where owners[key] === batch { owners[key] = nil }
+        admitNext(of: keys)
+    }
+
+    private func admitNext(of keys: [Key]) { for key in keys { if let next = lines[key]?.first { admit(next) } } }
 
     /// They go again, each alone.
     private func separate(_ writes: [Write]) {
         for write in writes.reversed() {
             write.kind = nil
+            enter(write)
             for key in write.keys { lines[key, default: []].prepend(write) }
         }
     }
 
     private func isNext(_ write: Write, in batch: Batch?) -> Bool {
-        write.keys.allSatisfy { lines[$0]?.first === write && (owners[$0] == nil || owners[$0] === batch) }
+        for _ in write.keys {
+            let key: Key = write.keys[write.blockedAt]
+            guard lines[key]?.first === write, owners[key] == nil || owners[key] === batch else { return false }
+            write.blockedAt = (write.blockedAt + 1) % write.keys.count
+        }
+        return true
     }
 
     private func admit(_ first: Write) {
         guard isNext(first, in: nil) else { return }
         let batch: Batch = Batch()
-        var (next, byteCount): (Write?, Int) = (first, 0)
+        var next: Write? = first
+        var byteCount: Int = 0
         while let write = next {
             leaveLines(write)
             for key in write.keys { owners[key] = batch }
             batch.writes.append(write)
-            byteCount += write.mutation.byteCount
+            byteCount += write.byteCount
             next = write.keys.lazy.compactMap { self.lines[$0]?.first }.first {
-                $0.kind != nil && $0.kind == first.kind && byteCount + $0.mutation.byteCount <= Self.batchBytesMax && isNext($0, in: batch)
+                $0.kind != nil && $0.kind == first.kind && byteCount + $0.byteCount <= Self.batchBytesMax && isNext($0, in: batch)
             }
         }
         ready.append(batch)
     }
 
     private func leaveLines(_ write: Write) {
+        waiting[ObjectIdentifier(write)] = nil
         for key in write.keys {
             lines[key]?.removeFirst()
             if lines[key]?.isEmpty == true { lines[key] = nil }

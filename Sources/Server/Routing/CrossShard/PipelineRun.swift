@@ -33,6 +33,7 @@ final class PipelineRun {
     private static let runTimeMax: TimeSpan = .milliseconds(500)
 
     private let commands: [PipelinedCommand]
+    private let connection: ConnectionID
     private let router: Router
     private let coordinator: Coordinator
     /// From this index on, all commands are reads of one shard each, which keep their order by themselves.
@@ -46,8 +47,9 @@ final class PipelineRun {
     /// A round may finish while it is started. This flag keeps the stack flat.
     private var isStarting: Bool = false
 
-    init(_ commands: [PipelinedCommand], _ router: Router, _ coordinator: Coordinator) {
+    init(_ commands: [PipelinedCommand], of connection: ConnectionID, _ router: Router, _ coordinator: Coordinator) {
         self.commands = commands
+        self.connection = connection
         self.router = router
         self.coordinator = coordinator
         plainFrom = commands.lastIndex { !router.isPlainRead($0.command) }.map { $0 + 1 } ?? 0
@@ -61,7 +63,9 @@ final class PipelineRun {
             let (batches, plain): ([Batch], [Int]) = takeRound()
             runningCount = batches.count
             for batch in batches { start(batch) }
-            for index in plain { router.execute(.command(commands[index].command), completion: commands[index].completion) }
+            for index in plain {
+                router.execute(.command(commands[index].command), connection: connection, completion: commands[index].completion)
+            }
         }
         isStarting = false
     }
@@ -131,7 +135,9 @@ final class PipelineRun {
     private func start(_ batch: Batch) {
         let startedAt: Instant = coordinator.clock.now()
         let command: Command = batch.members.map { commands[$0].command }.batched
-        let send: () -> Void = { [self] in router.execute(.command(command)) { [self] in finish(batch, with: $0, startedAt: startedAt) } }
+        let send: () -> Void = { [self] in
+            router.execute(.command(command), connection: connection) { [self] in finish(batch, with: $0, startedAt: startedAt) }
+        }
         guard batch.isMixed, batch.kind != .reads else { return send() }
         // A prepare for a shard that is down would keep the keys of all members locked, also of those that do not use that shard.
         let holders: Set<String> = Set(command.usedKeys.compactMap(coordinator.layout().holder))

@@ -11,10 +11,11 @@ final class ShardLinks {
         /// Since then requests have been open, and none has had an outcome.
         var silentSince: Instant?
         var readTime: TimeSpan = .zero
+        var openRenewalCount: Int = 0
     }
 
     /// A prepare for a shard that is down keeps the other shards' keys locked until it is back. So a silent shard has to answer a read first.
-    private static let silenceMax: TimeSpan = .milliseconds(500)
+    static let silenceMax: TimeSpan = .milliseconds(500)
 
     let clock: RouterClock
     private let executor: (String) -> (any CommandExecutor)?
@@ -26,6 +27,17 @@ final class ShardLinks {
     func readTime(of shard: String) -> TimeSpan { links[shard]?.readTime ?? .zero }
 
     func isSilent(_ shard: String) -> Bool { links[shard]?.silentSince.map { clock.now() - $0 > Self.silenceMax } ?? false }
+
+    func takesRenewals(_ shard: String) -> Bool { executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v4.rawValue }
+
+    /// Any read that names a transaction renews it. The answer also shows that the shard is not silent, while a request waits there.
+    func renew(_ id: TransactionID, at shard: String) {
+        guard !isSilent(shard) || links[shard]?.openRenewalCount == 0 else { return }
+        var renewal: PartRead = PartRead()
+        renewal.holder = id
+        links[shard, default: Link()].openRenewalCount += 1
+        read(renewal, at: shard) { [self] _ in links[shard]?.openRenewalCount -= 1 }
+    }
 
     func write(_ command: TwoPhaseCommand, to shard: String, completion: @escaping (ServiceReply) -> Void) {
         send(.mutation(.twoPhase(command)), to: shard, completion: completion)

@@ -40,7 +40,7 @@ struct LoggedWrites {
         switch command.mutation {
         case .write(let write): return Self.rows(of: write.operation, entry, node)
         case .transaction(let transaction): return transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
-        case .removeExpired(let keys): return keys.isEmpty ? [] : [Self.row(entry, nil, keys: keys, "expired")]
+        case .removeExpired(let keys, _): return keys.isEmpty ? [] : [Self.row(entry, nil, keys: keys, "expired")]
         case .twoPhase(.prepare(let prepare)): prepared[prepare.id] = prepare.transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
         case .twoPhase(.abort(let id)): prepared[id] = nil
         case .twoPhase(.commit(let id, _)): return prepared.removeValue(forKey: id) ?? []

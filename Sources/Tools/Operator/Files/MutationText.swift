@@ -9,7 +9,7 @@ enum MutationText {
     static func of(_ mutation: Mutation) -> String {
         switch mutation {
         case .write(let write): write.operation.text(keys)
-        case .removeExpired(let keys): keys.isEmpty ? "say what time it is" : "remove expired \(Self.keys(keys))"
+        case .removeExpired(let keys, _): keys.isEmpty ? "say what time it is" : "remove expired \(Self.keys(keys))"
         case .transaction(let transaction): (transaction.reply == nil ? "EXEC " : "EVAL ") + text(transaction)
         case .watchAbsent(let all): "WATCH \(keys(all))"
         case .procedure(let procedure): "\(procedure.requests.count) requests of a procedure"
@@ -21,6 +21,7 @@ enum MutationText {
         case .openSession(let timeToLive): "open a session, for \(timeToLive) ms"
         case .keepSession: "keep the session"
         case .resetClock: "DECREE RESETCLOCK"
+        case .cancel(let ids): "refuse \(ids.count) overdue commands"
         case .step: "go on with long commands"
         case .compareTables(let slot, let hash): "a quorum's tables had hash \(String(hash, radix: 16)) at slot \(slot)"
         case .compareRows(let slot, let hash): "right tables had rows with hash \(String(hash, radix: 16)) at slot \(slot)"

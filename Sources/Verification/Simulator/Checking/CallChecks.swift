@@ -106,14 +106,17 @@ package struct CallChecks: Sendable {
         return (calls.count(where: \.isAcknowledged), refused)
     }
 
+    /// A command takes effect once, and before each command that names it as its predecessor.
     private func sequences(_ effective: [SessionCommand]) -> [String] {
         var problems: [String] = []
-        var last: [SessionID: UInt64] = [:]
+        // For each command that must not come any more: the sequence that has taken effect.
+        var closed: [CommandID: UInt64] = [:]
         for command in effective {
-            if let last = last[command.session], last >= command.sequence {
-                problems.append("order: \(command.session) applied \(command.sequence) after \(last): \(command.mutation)")
+            if let earlier = closed[command.id] {
+                problems.append("order: \(command.session) applied \(command.sequence) after \(earlier): \(command.mutation)")
             }
-            last[command.session] = command.sequence
+            closed[command.id] = command.sequence
+            closed[CommandID(session: command.session, sequence: command.previous)] = command.sequence
         }
         return problems
     }

@@ -30,7 +30,7 @@ enum FatalMessage: String, CaseIterable {
         case .snapshotChunk: self = .snapshotPiece
         case .snapshotWanted: self = .snapshotWanted
         case .propose, .outcome, .refused, .query, .answer, .queryRefused, .answerTooLarge, .tableHash, .rowsHashWanted, .rowsHash,
-            .snapshotUnavailable, .noReplica, .leads, .changesWanted, .changes:
+            .snapshotUnavailable, .noReplica, .leads, .waiting, .level, .changesWanted, .changes:
             return nil
         }
     }

@@ -37,7 +37,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     package static let nodeCount = 3
 
     var hasWholeNodes: Bool { [.expiryLoad, .clockReset, .contention, .lostShard].contains(self) }
-    var shardCount: Int { self == .contention || self == .lostShard ? 3 : 1 }
+    /// Such a scenario has three nodes, three shards and the default timeout, since its load is stated for those.
+    var checksProgress: Bool { self == .contention || self == .lostShard }
 
     var loadMilliseconds: Int {
         switch self {

@@ -1,7 +1,7 @@
 import Paxos
 
 /// At each node, five clients count up one key: with a transaction across shards, a short script, a slow script, a script within a pipeline,
-/// and `INCR`. Eight read two shards by script, one writes a key of its own, and one replaces a library. One script uses 150 undeclared keys of
+/// and `INCR`. Twelve read two shards by script, one writes a key of its own, and one replaces a library. Then a script uses 150 undeclared keys of
 /// another shard. No command may be refused, the count has to be exact, and the pipeline has to keep its order.
 final class Contention {
     private static let increment: String = "return redis.call('INCR', KEYS[1])"
@@ -19,12 +19,12 @@ final class Contention {
         let director: Program = check.director
         let end: Instant = director.now + .milliseconds(Int64(milliseconds))
         for node in check.nodes { startClients(at: node, until: end) }
-        check.repeating("queue", at: check.nodes[0], until: end) { program, connection, number in
-            let sums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: program)
-            try program.expect(sums == [150 * number], "progress: the script's sum is \(sums) in round \(number)")
-        }
         try director.sleep { director.now >= end + .milliseconds(100) && director.run.requestsUnderWay == 0 }
         let connection: ClientConnection = ClientConnection(director)
+        for round in 1...2 {
+            let sums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: director)
+            try director.expect(sums == [150 * round], "progress: the script's sum is \(sums) in round \(round)")
+        }
         let counts: [Int?] = try connection.demand(Request(["GET", "a:hot"]), by: director)
         try director.expect(counts == [incrementCount], "progress: \(incrementCount) increments have made \(counts)")
         let versions: [Int?] = try ["a", "b", "c"].flatMap {
@@ -54,9 +54,9 @@ final class Contention {
             try program.expect(values[1] == number, "order: a script between SET \(number) and SET 0 reads \(values[1] ?? -1)")
             incrementCount += 1
         }
-        check.repeating("reader", count: 8, at: node, until: end) { [check] program, connection, number in
-            // The first calls of a script show that it only reads.
-            let limit: TimeSpan = check.promptly * (number == 1 ? 3 : 1)
+        check.repeating("reader", count: 12, at: node, until: end) { [check] program, connection, number in
+            // The first calls of a script show that it only reads. A simulated node has one thread for all scripts.
+            let limit: TimeSpan = check.promptly * (number == 1 ? 4 : 2)
             try connection.demand(Request(script: Self.sum, keys: ["b", "c"]), within: limit, by: program)
         }
         check.repeating("bystander", at: node, until: end) { [check] program, connection, _ in

@@ -16,6 +16,7 @@ struct ProgressCheck {
         try director.sleep { director.run.hasNewestLevel() }
         try director.sleep(.milliseconds(3000))
         for node in nodes { try ClientConnection(director, at: node).insist(Request(keyless: ["MSET", "a", "1", "b", "1", "c", "1"])) }
+        try director.sleep(.milliseconds(500))
     }
 
     var nodes: [SimulatedNode] { director.simulation.nodes }

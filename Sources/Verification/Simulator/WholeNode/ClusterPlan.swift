@@ -50,15 +50,17 @@ struct ClusterPlan {
     init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed, .plan)
         let (nodeCount, shardCount) = (random.pick([3, 3, 3, 4, 4, 5]), random.pick([1, 2, 2, 3, 3, 3, 4]))
+        let isFixed: Bool = options.scenario?.checksProgress == true
         var drawn = options
-        (drawn.nodeCount, drawn.shardCount) = (options.nodeCount ?? nodeCount, 1)
+        (drawn.nodeCount, drawn.shardCount) = (options.nodeCount ?? (isFixed ? Scenario.nodeCount : nodeCount), 1)
         let cluster = ClusterDescription.drawn(drawn)
         var settings = cluster.settings
-        hasSmallSizes = random.isTrue(perMille: 300)
+        if isFixed { settings.requestTimeout = ClusterSettings().requestTimeout }
+        hasSmallSizes = random.isTrue(perMille: 300) && !isFixed
         if hasSmallSizes { (settings.keyBytesMax, settings.valueBytesMax) = (100, 4_000) }
         if random.isTrue(perMille: 600) { settings.keyspaceEvents = "Ex" }
         base = ClusterDescription(name: cluster.name, nodes: cluster.nodes, shards: [], settings: settings)
-        shards = Array(repeating: nil, count: options.shardCount ?? shardCount)
+        shards = Array(repeating: nil, count: options.shardCount ?? (isFixed ? 3 : shardCount))
         familyCount = max(shards.count, 2)
         let hasWitnesses = random.isTrue(perMille: 300) || options.forcesWitnesses
         witnesses = shards.map { _ in hasWitnesses && cluster.nodes.count > 2 ? random.pick(cluster.nodes).id : nil }

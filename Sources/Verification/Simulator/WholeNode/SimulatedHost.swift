@@ -203,11 +203,11 @@ private final class WeakExecutor: CommandExecutor {
         self.onCommand = onCommand
     }
 
-    func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         onCommand()
         // In a real process the caller keeps a closed server alive, and gets this answer from it.
         guard let target else { return completion(.failed(.replicaRemoved)) }
-        target.execute(command, isLocal: isLocal, completion: completion)
+        target.execute(command, isLocal: isLocal, connection: connection, completion: completion)
     }
 
     func answerAtOnce(_ command: Command) -> Outcome? {
@@ -217,6 +217,7 @@ private final class WeakExecutor: CommandExecutor {
 
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }
     var hasTable: Bool { target?.hasTable ?? false }
+    var waits: [Wait] { target?.waits ?? [] }
 
     func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {

@@ -176,7 +176,7 @@ final class SimulatedNetwork {
     // MARK: Connections
 
     func send(_ message: ServiceMessage, shard: ShardID, from sender: SimulatedNode, to: NodeID) {
-        guard shard != lostShard else { return }
+        guard shard != lostShard, sender.codec.supportedLevel(of: to).rawValue >= message.neededLevel else { return }
         if case .outcome = message, isCut(Link(from: sender.id, to: to), .outcomes) { return }
         if case .propose(_, _, _, let command) = message, SessionCommand.takesLocks(command) || SessionCommand.isCommit(command) {
             if isCut(Link(from: sender.id, to: to), SessionCommand.isCommit(command) ? .commits : .prepares) { return }

@@ -204,7 +204,7 @@ extension ClusterDescription {
             options.nodeCount
             ?? (options.hasAbsence || options.changesMembers ? 5 : options.scenario == nil ? drawnNodes : Scenario.nodeCount)
         let usualShards = options.movesKeys ? max(drawnShards, 2) : drawnShards
-        let shardCount = options.shardCount ?? options.scenario?.shardCount ?? usualShards
+        let shardCount = options.shardCount ?? (options.scenario == nil ? usualShards : 1)
         var settings = ClusterSettings()
         let drawnReads: ClusterSettings.Reads = random.isTrue(perMille: 700) ? .lease : .quorum
         settings.reads = options.scenario?.reads ?? drawnReads

@@ -1,0 +1,197 @@
+import Commands
+internal import Paxos
+import Rows
+import ShardState
+
+/// A shard's rows, as one run of a slow script reads them at the leader.
+///
+/// The script claims each key before it reads it, so later writes wait. A read waits for the earlier writes that are still on their way to the
+/// table. So all reads are of one state.
+final class LockedRows: ProcedureRows {
+    enum Failure {
+        /// Something that no claim holds back has changed what the script has read, such as expiry.
+        case conflict
+        /// A long command or a transaction across shards has a key.
+        case locked
+        /// That transaction's decision is overdue.
+        case undecided
+        /// Another shard has one of these keys.
+        case moved([Key])
+        /// This replica can't read its table, or the script has been answered already.
+        case unavailable
+    }
+
+    /// A script that goes on meeting other keys gets all keys: each wait costs a commit, and each key a search among the proposals.
+    private static let waitsMax: Int = 3
+    private static let keysMax: Int = 1024
+
+    let featureLevel: UInt16
+    private(set) var preconditions: Preconditions
+    private(set) var failure: Failure?
+    /// Whether a row has come from an earlier slow script whose effects are not applied, and may yet fail.
+    private(set) var usesUnapplied: Bool = false
+
+    private weak var replica: Replica?
+    private var found: [ProcedureResult.KeyRow] = []
+    /// By the collection's number.
+    private var collections: [UInt64: (key: Key, row: FoundRow)] = [:]
+    private var waitCount: Int = 0
+    /// Ends the call that is under way without an answer.
+    private var abort: (() -> Void)?
+    /// Repeats the call that waits for earlier writes.
+    private var retry: (() -> Void)?
+
+    /// Keys expire for the script by its own `time`.
+    init(_ replica: Replica, at time: UInt64) {
+        self.replica = replica
+        preconditions = Preconditions(time: time)
+        featureLevel = replica.status.level.rawValue
+    }
+
+    /// The first failure counts.
+    func fail(_ reason: Failure) {
+        failure = failure ?? reason
+        retry = nil
+        abort.take()?()
+    }
+
+    /// The rows that the script has found, as conditions.
+    var expectedRows: [ExpectedRow] { found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } }
+
+    func tableHasAdvanced() { retry.take()?() }
+
+    // MARK: Rows
+
+    func find(_ keys: [Key], completion: @escaping ([FoundRow?]?) -> Void) {
+        guard let completion = begin(completion) else { return }
+        claim(Footprint(keys, isExclusive: true))
+        if !fetch(keys, completion) { waitCount += 1 }
+    }
+
+    /// Returns false if it has to wait.
+    @discardableResult private func fetch(_ keys: [Key], _ completion: @escaping ([FoundRow?]?) -> Void) -> Bool {
+        guard let unapplied = unappliedRows(of: keys) else {
+            retry = { [self] in fetch(keys, completion) }
+            return false
+        }
+        usesUnapplied = usesUnapplied || !unapplied.isEmpty
+        readRows(keys.filter { unapplied[$0] == nil }) { [self] stored in
+            var rest: ArraySlice<FoundRow?> = stored[...]
+            let rows: [FoundRow?] = keys.map { existing(unapplied[$0] ?? rest.removeFirst()) }
+            for (key, row) in zip(keys, rows) { remember(row, of: key) }
+            completion(rows)
+        }
+        return true
+    }
+
+    /// The rows that earlier slow scripts are about to write. With them, slow scripts on one key share a commit. Nil if a key has another
+    /// writer, or is a collection, whose elements only the table has.
+    private func unappliedRows(of keys: [Key]) -> [Key: FoundRow?]? {
+        var rows: [Key: FoundRow?] = [:]
+        guard lastWriter(of: keys) != nil else { return rows }
+        guard keys.count <= Self.keysMax else { return nil }
+        for key in keys {
+            guard let writer = lastWriter(of: [key]) else { continue }
+            guard let row = writer.written[key], row?.content.kind == nil else { return nil }
+            rows[key] = .some(row)
+        }
+        return rows
+    }
+
+    private func lastWriter(of keys: [Key]) -> ProposalSummary? { replica?.proposals.lastWriter(of: Footprint(keys, isExclusive: false)) }
+
+    private func claim(_ footprint: Footprint) {
+        let takesAllKeys: Bool = waitCount >= Self.waitsMax || found.count >= Self.keysMax
+        replica?.proposals.waiting.claim(takesAllKeys ? .allKeys(isExclusive: true) : footprint)
+    }
+
+    private func readRows(_ keys: [Key], then: @escaping ([FoundRow?]) -> Void) {
+        guard !keys.isEmpty else { return then([]) }
+        read(.rows(keys: keys)) { [self] outcome in
+            guard case .items(let items) = outcome, items.count == keys.count else { return fail(.unavailable) }
+            then(items.map(FoundRow.init))
+        }
+    }
+
+    private func existing(_ row: FoundRow?) -> FoundRow? { isDue(row?.expiresAt, at: preconditions.time) ? nil : row }
+
+    private func remember(_ row: FoundRow?, of key: Key) {
+        found.append((key, row))
+        if let row, case .collection(let collection) = row.content { collections[collection.id] = (key, row) }
+    }
+
+    // MARK: Other queries
+
+    func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+        guard let completion = begin(completion) else { return }
+        switch query {
+        case .elements(let collection, _, _): readElements(query, of: collection, completion)
+        case .scan, .count, .databaseSizes, .randomKey:
+            claim(.allKeys(isExclusive: true))
+            afterWrites(to: .allKeys(isExclusive: false)) { [self] in
+                read(.keySet, and: query) { [self] keySet, outcome in if recordDigest(of: keySet, \.keySet) { completion(outcome) } }
+            }
+        case .libraries: read(query) { [self] outcome in if recordDigest(of: outcome, \.libraries) { completion(outcome) } }
+        default:
+            claim(Footprint(query.keys.all, isExclusive: true))
+            afterWrites(to: Footprint(query.keys.all, isExclusive: false)) { [self] in read(query, then: completion) }
+        }
+    }
+
+    private func afterWrites(to keys: Footprint, _ body: @escaping () -> Void) {
+        if replica?.proposals.lastWriter(of: keys) == nil { body() } else { retry = { [self] in afterWrites(to: keys, body) } }
+    }
+
+    /// Fails the run if an earlier read has had another answer.
+    private func recordDigest(of outcome: Outcome, _ field: WritableKeyPath<Preconditions, UInt64?>) -> Bool {
+        let digest: UInt64 = Preconditions.digest(of: outcome)
+        if digest != preconditions[keyPath: field] ?? digest { fail(.conflict) }
+        preconditions[keyPath: field] = digest
+        return failure == nil
+    }
+
+    /// A collection's row has the sum of its elements' checksums. So the same row stands for the same elements.
+    private func readElements(_ query: Query, of collection: UInt64, _ completion: @escaping (Outcome?) -> Void) {
+        guard let owner = collections[collection] else { return fail(.unavailable) }
+        read(.rows(keys: [owner.key]), and: query) { [self] header, elements in
+            guard case .items(let rows) = header, rows.map(FoundRow.init) == [owner.row] else { return fail(.conflict) }
+            completion(elements)
+        }
+    }
+
+    // MARK: Reading
+
+    /// Returns a completion that counts only the first time; nil if the run has failed, and `completion` has been told so.
+    private func begin<Value>(_ completion: @escaping (Value?) -> Void) -> ((Value?) -> Void)? {
+        guard failure == nil else {
+            completion(nil)
+            return nil
+        }
+        var open: ((Value?) -> Void)? = completion
+        let once: (Value?) -> Void = { value in open.take()?(value) }
+        abort = { once(nil) }
+        return once
+    }
+
+    /// Both answers are of one slot.
+    private func read(_ first: Query, and second: Query, then: @escaping (Outcome, Outcome) -> Void) {
+        read(.transaction(Transaction(conditions: [], commands: [.query(first), .query(second)]))) { [self] outcome in
+            guard case .transaction(let outcomes?) = outcome, outcomes.count == 2 else { return fail(.unavailable) }
+            then(outcomes[0], outcomes[1])
+        }
+    }
+
+    private func read(_ query: Query, then: @escaping (Outcome) -> Void) {
+        guard let replica else { return fail(.unavailable) }
+        replica.read(query, waitingFor: .users) { [self] reply in
+            guard failure == nil else { return }
+            switch reply.outcome {
+            case nil: fail(.unavailable)
+            case .failed(.locked)?: fail(.locked)
+            case .failed(.undecided)?: fail(.undecided)
+            case .failed(.keysElsewhere)?: fail(.moved(query.keys.all))
+            case let outcome?: then(outcome)
+            }
+        }
+    }
+}

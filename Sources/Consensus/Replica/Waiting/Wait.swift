@@ -1,0 +1,56 @@
+package import Paxos
+package import Rows
+
+/// A command that waits, as `DECREE WAITS` lists it (docs/internals/waiting.md).
+package struct Wait: Hashable, Sendable {
+    package enum Place: String, Sendable {
+        case connection, coordinator, leader, log
+    }
+
+    package enum Reason: String, Sendable {
+        case earlierCommand = "an earlier command of its connection"
+        case room = "room"
+        case elements = "an element"
+        case earlierWriter = "an earlier writer of its keys"
+        case silentShard = "a silent shard"
+        case shards = "answers of its shards"
+        case locks = "locked keys"
+        case script = "a script that has its keys"
+        case copy = "the copy of moving keys"
+        case thread = "the thread for slow scripts"
+        case run = "its own run"
+    }
+
+    package let place: Place
+    package let reason: Reason
+    package let age: TimeSpan
+    package var shard: String?
+    /// The command's first key, as it is stored.
+    package var key: Key?
+    /// Set at a leader: the node that has sent the command.
+    package var node: NodeID?
+    /// Set at the client's node.
+    package var connection: ConnectionID?
+
+    package init(_ place: Place, for reason: Reason, age: TimeSpan, key: Key?, connection: ConnectionID? = nil) {
+        self.place = place
+        self.reason = reason
+        self.age = age
+        self.key = key
+        self.connection = connection
+    }
+}
+
+/// A client's connection to this node, by its `CLIENT ID`. The writes of one connection keep their order within a shard.
+package struct ConnectionID: Hashable, Sendable {
+    package let rawValue: UInt64
+
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
+
+    /// Stands for the node itself. Client IDs begin at 1.
+    package static let node: ConnectionID = ConnectionID(rawValue: 0)
+    /// Locked queries go through the log in their order, whichever connections they are from.
+    package static let loggedQueries: ConnectionID = ConnectionID(rawValue: .max)
+
+    package var isClient: Bool { self != .node && self != .loggedQueries }
+}

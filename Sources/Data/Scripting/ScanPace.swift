@@ -1,0 +1,27 @@
+/// Makes the pages larger while a script goes on with one `SCAN`. Each page depends on the one before, and costs a trip to the table or to
+/// another node. `COUNT` is only a hint, also in Redis.
+struct ScanPace {
+    /// A script that takes few pages gets the size that it asks for.
+    private static let freePageCount: Int = 8
+    /// Scripts pass a page to `unpack`, which takes fewer than 8,000 values.
+    private static let sparseCountMax: Int = 4096
+    private static let denseCountMax: Int = 512
+
+    private var cursor: UInt64 = 0
+    private var pageCount: Int = 0
+    private var lastCount: Int = 0
+    private var lastMatchCount: Int = 0
+
+    /// How many rows the next page looks at.
+    mutating func count(at next: UInt64, asked: Int) -> Int {
+        pageCount = next != 0 && next == cursor ? pageCount + 1 : 0
+        let countMax: Int = lastMatchCount < asked ? Self.sparseCountMax : Self.denseCountMax
+        lastCount = pageCount < Self.freePageCount ? asked : max(asked, 2 * min(lastCount, countMax / 2))
+        return lastCount
+    }
+
+    mutating func found(_ matchCount: Int, next: UInt64) {
+        lastMatchCount = matchCount
+        cursor = next
+    }
+}

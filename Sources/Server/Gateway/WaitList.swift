@@ -1,0 +1,54 @@
+import Loops
+import NIOCore
+import Paxos
+import RESP
+import Replica
+import Routing
+import Rows
+
+/// The reply to `DECREE WAITS` (docs/internals/waiting.md).
+enum WaitList {
+    private static let countMax: Int = 1000
+
+    static func gather(_ gateway: Gateway, completion: @escaping (Reply) -> Void) {
+        gateway.gather { gateway in
+            oldest(of: gateway.service.waits + gateway.handlers.values.compactMap(wait))
+        } completion: { loops in
+            completion(.array(oldest(of: loops.flatMap(\.self)).map(reply)))
+        }
+    }
+
+    private static func oldest(of waits: [Wait]) -> [Wait] { Array(waits.sorted { $0.age > $1.age }.prefix(countMax)) }
+
+    /// Nil unless the connection is blocked, or has requests that it can't take.
+    private static func wait(of handler: ClientHandler) -> Wait? {
+        guard let client = handler.client else { return nil }
+        let age: TimeSpan = TimeSpan(nanoseconds: (handler.gateway.eventLoop.now - client.lastRequestAt).nanoseconds)
+        if let blocked = handler.waiting.blocked {
+            return Wait(.connection, for: .elements, age: age, key: blocked.keys.first, connection: client.connection)
+        }
+        switch handler.flow.pause {
+        case .kind: return Wait(.connection, for: .earlierCommand, age: age, key: nil, connection: client.connection)
+        case .outstanding, .output: return Wait(.connection, for: .room, age: age, key: nil, connection: client.connection)
+        case .input, .yielding, .end: return nil
+        }
+    }
+
+    private static func reply(for wait: Wait) -> Reply {
+        let fields: [(String, Reply?)] = [
+            ("at", .text(wait.place.rawValue)),
+            ("for", .text(wait.reason.rawValue)),
+            ("milliseconds", .integer(Int64(wait.age.milliseconds))),
+            ("client", wait.connection.flatMap { $0.isClient ? .integer(Int64(clamping: $0.rawValue)) : nil }),
+            ("node", wait.node.map { .integer(Int64($0.rawValue)) }),
+            ("shard", wait.shard.map(Reply.text)),
+            ("db", wait.key.map { .integer(Int64(Database(of: $0).number)) }),
+            ("key", wait.key.map { .bulk(Database.name(of: $0)) }),
+        ]
+        return .map(fields.flatMap { name, value in value.map { [.text(name), $0] } ?? [] })
+    }
+}
+
+extension ClientState {
+    var connection: ConnectionID { ConnectionID(rawValue: id) }
+}

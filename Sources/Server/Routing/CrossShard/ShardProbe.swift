@@ -1,0 +1,42 @@
+import Paxos
+import Replica
+import Rows
+
+/// Waits until the shards of a write answer, before the write enters the lines of its keys.
+final class ShardProbe: CoordinatedTask {
+    private let write: KeyLines.Write
+    private let coordinator: Coordinator
+    /// Gets nil, or why the write fails.
+    private let completion: (ServiceReply?) -> Void
+
+    init(_ write: KeyLines.Write, _ coordinator: Coordinator, completion: @escaping (ServiceReply?) -> Void) {
+        self.write = write
+        self.coordinator = coordinator
+        self.completion = completion
+    }
+
+    var startedAt: Instant { write.arrivedAt }
+
+    var wait: Wait {
+        var wait: Wait = Wait(
+            .coordinator, for: .silentShard, age: coordinator.clock.now() - startedAt, key: write.keys.first, connection: write.connection)
+        wait.shard = write.shards.filter(coordinator.links.isSilent).min()
+        return wait
+    }
+
+    func tick() {}
+
+    func begin() {
+        let number: UInt64 = coordinator.begin(self)
+        let finish: (ServiceReply?) -> Void = { [self] failure in
+            coordinator.end(task: number)
+            completion(failure)
+        }
+        // The keys may have left the silent shard.
+        let layout: ShardLayout = coordinator.layout()
+        layout.locate(Set(write.keys)) { [self] failure in
+            guard failure == nil else { return finish(failure) }
+            coordinator.links.check(Set(write.keys.compactMap(layout.holder)).sorted(), completion: finish)
+        }
+    }
+}
