@@ -157,6 +157,20 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["push", "script", "second push"])
     }
 
+    /// No claim holds back the leader's own removal of expired keys. The test stands in for the table after it.
+    @Test func aScriptGetsNoElementsOfAnExpiredCollection() throws {
+        let leader = try Leader()
+        leader.send("push", push("list"))
+        leader.sendScript("script", key: "list")
+        let list = try #require(try leader.find("list")?.first??.collection())
+        leader.shard.holdsReads = true
+        var answers: [Outcome?] = []
+        leader.current?.rows.answer(.elements(of: list.id, .all, limit: 10)) { answers.append($0) }
+        let absent = Outcome.items([.value(nil), .integer(0), .integer(0)])
+        leader.shard.server.completed(.answers([.transaction([.items([absent]), .values([])])]))
+        #expect(answers == [nil])
+    }
+
     @Test func aScriptReadsTheWritesBeforeIt() throws {
         let leader = try Leader()
         leader.send("first", set("late", "old"))
@@ -254,6 +268,31 @@ private final class Leader: ProcedurePort {
             leader.giveUp()
         }
         #expect(leader.error(of: "script") == "BUSY the script has waited too long for locked keys: nothing happened\r\n")
+    }
+
+    @Test func aLockLastsWhileItsCoordinatorRenewsIt() throws {
+        let leader = try Leader()
+        leader.send("lock", .twoPhase(.lock(transaction(1), Footprint([bytes("k")], isExclusive: true), milliseconds: 1_000)))
+        leader.send("write", set("k", "1"))
+        var renewal = PartRead()
+        renewal.holder = transaction(1)
+        for _ in 0..<6 {
+            leader.shard.run(for: .milliseconds(400))
+            _ = leader.ask(.query(.part(renewal)))
+        }
+        #expect(leader.shard.server.waits.map(\.place) == [.log])
+        leader.shard.run(for: .milliseconds(2_000))
+        #expect(leader.answered == ["lock", "write"])
+    }
+
+    @Test func aWriteThatWaitsForALockIsCancelledAfterTheTimeout() throws {
+        let leader = try Leader()
+        leader.lock("k", number: 1)
+        leader.send("write", set("k", "1"))
+        leader.shard.run(for: .milliseconds(4_500))
+        #expect(leader.outcomes["write"] == nil)
+        leader.shard.run(for: .milliseconds(3_000))
+        #expect(leader.outcomes["write"] == .failed(.conflict))
     }
 
     @Test func aKilledScriptDoesNotRunAgain() throws {

@@ -61,6 +61,32 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.send("GET n") == value("2"))
     }
 
+    @Test func aCancelRefusesOnlyWhatWaitsForLocks() throws {
+        var shard = try Participant()
+        try shard.prepare(1, "SET k 1")
+        try shard.send("APPEND k a")
+        try shard.send("APPEND k b")
+        shard.workMax = 20
+        #expect(try shard.send("SADD long " + (0..<100).map(String.init).joined(separator: " ")) == .failed(.deferred))
+        try shard.send("SADD long last")
+        try shard.apply(.cancel([3, 5, 6].map { CommandID(session: SessionID(node: 1, random: 1), sequence: $0) }))
+        #expect(shard.late == [.failed(.conflict)])
+        try shard.commit(1)
+        #expect(try shard.send("GET k") == value("1b"))
+    }
+
+    @Test(arguments: [true, false]) func anExpiredKeyThatStaysLockedHoldsUpNoOther(skipsUsed: Bool) throws {
+        var shard = try Participant()
+        try shard.send("MSETEX 2 stuck 1 brief 1 PX 100")
+        try shard.prepare(1, "INCR stuck")
+        try shard.prepare(2, "INCR brief")
+        shard.time += 200
+        try shard.apply(.removeExpired(keys: ["stuck", "brief"].map { Array($0.utf8) }, skipsUsed: skipsUsed))
+        try shard.commit(2)
+        // Entries of feature level 3 have to replay as they did.
+        #expect(try shard.send("GET brief") == (skipsUsed ? .value(nil) : .failed(.locked)))
+    }
+
     @Test func onlyThePrepareThatMayWaitDoesSo() throws {
         var shard = try Participant()
         try shard.prepare(1, "SET k 1")

@@ -1,0 +1,45 @@
+import RESP
+import Testing
+
+extension ClusterTests {
+    private static let twoShards = "  low: { keys: ..m }\n  high: { keys: m.. }"
+
+    @Test(.timeLimit(.minutes(3))) func anOperatorSeesWhoWaitsAndKillsAScriptOnce() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, extra: "request-timeout: 60s\n")) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "z", "1")
+            let address = cluster.nodes[0].client
+            for (keys, place) in [(["1", "a"], "leader"), (["2", "a", "z"], "coordinator")] {
+                let script = Worker("script") {
+                    let reply = try? RESPClient.ask(address, ["EVAL", "redis.call('INCR', KEYS[1]) while true do end"] + keys, timeout: 50)
+                    cluster.expect("\(reply as Any)".contains("killed"), "the script is answered \(reply as Any)")
+                }
+                let isListed = Deadline(20).wait {
+                    cluster.insist("DECREE", "WAITS").items.contains { Set($0.items.compactMap(\.text)).isSuperset(of: [place, "its own run", "a"]) }
+                }
+                cluster.expect(isListed, "DECREE WAITS does not show the script at the \(place)")
+                cluster.insist("SCRIPT", "KILL")
+                script.join()
+            }
+            cluster.expect(cluster.insist("GET", "a").text == "1", "a killed script has written")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aScriptScansAndDeletesAcrossShardsInFewPages() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, extra: "request-timeout: 60s\n")) { cluster in
+            try cluster.startAll()
+            cluster.insist("EVAL", "for i = 1, 1500 do redis.call('MSET', 'a' .. i, 1, 'z' .. i, 1) end", "0")
+            let clear = """
+                local cursor, pages = '0', 0
+                repeat
+                    local page = redis.call('SCAN', cursor, 'MATCH', '*00')
+                    for _, key in ipairs(page[2]) do redis.call('DEL', key) end
+                    cursor, pages = page[1], pages + 1
+                until cursor == '0'
+                return pages < 30
+                """
+            cluster.expect(cluster.insist("EVAL", clear, "0") == .integer(1), "the scan takes many pages")
+            cluster.expect(cluster.insist("DBSIZE") == .integer(2970), "the script has deleted other keys than it found")
+        }
+    }
+}
