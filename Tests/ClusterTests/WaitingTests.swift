@@ -5,13 +5,13 @@ extension ClusterTests {
     private static let twoShards = "  low: { keys: ..m }\n  high: { keys: m.. }"
 
     @Test(.timeLimit(.minutes(3))) func anOperatorSeesWhoWaitsAndKillsAScriptOnce() async throws {
-        try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, extra: "request-timeout: 60s\n")) { cluster in
+        try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, settings: "request-timeout: 60s\n")) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "z", "1")
             let address = cluster.nodes[0].client
             for (keys, place) in [(["1", "a"], "leader"), (["2", "a", "z"], "coordinator")] {
                 let script = Worker("script") {
-                    let reply = try? RESPClient.ask(address, ["EVAL", "redis.call('INCR', KEYS[1]) while true do end"] + keys, timeout: 50)
+                    let reply = try? RESPClient.ask(address, ["EVAL", "redis.call('INCR', KEYS[1]) while true do end"] + keys, seconds: 50)
                     cluster.expect("\(reply as Any)".contains("killed"), "the script is answered \(reply as Any)")
                 }
                 let isListed = Deadline(20).wait {
@@ -26,7 +26,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3))) func aScriptScansAndDeletesAcrossShardsInFewPages() async throws {
-        try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, extra: "request-timeout: 60s\n")) { cluster in
+        try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, settings: "request-timeout: 60s\n")) { cluster in
             try cluster.startAll()
             cluster.insist("EVAL", "for i = 1, 1500 do redis.call('MSET', 'a' .. i, 1, 'z' .. i, 1) end", "0")
             let clear = """
