@@ -1,3 +1,4 @@
+import Processes
 import RESP
 import Testing
 

@@ -56,6 +56,10 @@ struct ClientRequest {
         if isProcedure, case .outcome(.value(let text?)) = reply, let number = Int64(String(decoding: text, as: UTF8.self)) {
             return .outcome(.integer(number))
         }
+        // The leader has answered it with an error, through the log.
+        if isProcedure, case .outcome(.value(let text?)) = reply, text.starts(with: [0, UInt8(ascii: "-")]) {
+            return .failed(.busy(String(decoding: text.dropFirst(2).dropLast(2), as: UTF8.self)))
+        }
         guard watched != nil, case .outcome(let outcome) = reply else { return reply }
         return switch outcome {
         case .transaction(nil): .failed(.unavailable("the watched key has changed"))
