@@ -71,6 +71,9 @@ final class Replica {
     /// A client that is redirected to the node which it has just asked would not retry. So a leader names none.
     var notLeader: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
 
+    /// Whether this replica applies the log.
+    var hasTable: Bool { status.isMember && !isWitness }
+
     /// The voters that have tables to compare. Witnesses have none.
     var tableElectorate: Electorate? { group.configuration.map { Electorate($0.members.filter { !$0.isWitness }) } }
 

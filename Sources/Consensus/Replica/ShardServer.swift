@@ -21,33 +21,25 @@ package final class ShardServer: CommandExecutor {
     private var isClosed: Bool = false
     private let levelGate: FeatureLevelGate
     private let procedurePort: (any ProcedurePort)?
-    private let table: any TablePort
-    /// Nil before the first procedure that this node has to carry out.
-    private var procedures: Procedures?
-    /// Nil before the first blocked client.
-    private var blockedClients: BlockedClients?
-    private lazy var watches: WatchRequests = WatchRequests(
-        execute: { [weak self] in self?.execute($0, isLocal: false, completion: $1) }, deliver: { [weak self] in self?.answer($0) })
-    /// This node's clients want to know of changed keys.
-    private var reportsChanges: Bool = false
-    private let publisher: ChangePublisher
+    private let proposals: ClientProposals
+    private let queries: ClientQueries
+    private let changes: ChangeReporting
+    private let operatorTasks: OperatorTasks
     private lazy var senders: KeySenders = makeSenders()
     private var claim: RangeClaim?
     private let snapshots: SnapshotExchange
     private let backups: BackupRequests
     private let hashes: TableHashExchange
-    private var handovers: Handovers = Handovers()
-    private lazy var transactions: TransactionRecovery = TransactionRecovery(
-        shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout
-    ) { [weak self] id in id == self?.settings.shard.id ? self : self?.shard(id) }
-    private lazy var keyLists: KeyListReads = KeyListReads(
-        transactions, read: { [unowned replica] in replica.read($0, for: $1) }, deliver: { [unowned self] in answer($0) })
+    private let transactions: TransactionRecovery
 
     /// Called for elections, and for what the replica waits for.
     package var onNotice: (Notice) -> Void = { _ in }
 
     /// Called for the keys that this node's replica has changed, if `reportChanges` has asked for it. Nil if any key may have changed.
-    package var onChanges: (KeyChanges?) -> Void = { _ in }
+    package var onChanges: (KeyChanges?) -> Void {
+        get { changes.onChanges }
+        set { changes.onChanges = newValue }
+    }
 
     /// Finds the shards that get keys from this one, and the other participants of its transactions.
     package var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
@@ -64,7 +56,7 @@ package final class ShardServer: CommandExecutor {
         snapshots: any SnapshotPort, procedures: (any ProcedurePort)? = nil, network: any NetworkPort, timing: any TimingPort,
         client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
-        (procedurePort, self.table) = (procedures, table)
+        procedurePort = procedures
         levelGate = FeatureLevelGate(timing: timing, waitingMax: settings.limits.writesMax, timeMax: settings.cluster.requestTimeout)
         self.settings = settings
         self.timing = timing
@@ -82,23 +74,36 @@ package final class ShardServer: CommandExecutor {
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
         clients = makeClient(settings, timing) { loopback.send($0, to: $1) }
-        publisher = ChangePublisher(replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
+        let publisher: ChangePublisher = ChangePublisher(
+            replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
+        changes = ChangeReporting(publisher, replica, clients: clients, timing: timing)
         hashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
         self.snapshots = SnapshotExchange(replica, peers: settings.peers, port: snapshots, loopback: loopback)
         backups = BackupRequests(shard: settings.shard.name, replica, self.snapshots)
-        self.snapshots.onProblem = { [unowned self] in onProblem($0) }
-        if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = self.snapshots.onProblem }
-        replica.onAnswer = { [unowned self] in
-            if !watches.takes($0), !keyLists.takes($0), !backups.takes($0), blockedClients?.typeChecks.takes($0) != true { answer($0) }
-        }
-        replica.proposals.waiting.hasLocks = { [unowned self] in transactions.state(of: $0) != nil }
-        clients.onChanges = { [unowned self] in onChanges($0) }
+        transactions = TransactionRecovery(shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
+        proposals = ClientProposals(settings, replica, transactions, procedures: procedures, table: table, loopback: loopback)
+        queries = ClientQueries(settings, replica, transactions, backups, changes, clients: clients, loopback: loopback)
+        operatorTasks = OperatorTasks(
+            shard: settings.shard.name, replica, hashes, backups, transactions, changes, clients: clients, timing: timing)
+        connectParts()
         if let range = settings.firstRange {
             claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [unowned self] in
                 execute(.query(.transfers), isLocal: false, completion: $0)
             }
         }
         timing.requestIteration()
+    }
+
+    private func connectParts() {
+        snapshots.onProblem = { [unowned self] in onProblem($0) }
+        if settings.shard.id != ClusterDescription.mapID { replica.expiry.onProblem = snapshots.onProblem }
+        replica.onAnswer = { [unowned self] in if !queries.takes($0) { answer($0) } }
+        replica.proposals.waiting.hasLocks = { [unowned self] in transactions.state(of: $0) != nil }
+        clients.onChanges = { [unowned self] in onChanges($0) }
+        changes.isNeededByShard = { [unowned self] in queries.blockedClients?.isNeeded ?? false || senders.needsChanges }
+        transactions.executor = { [weak self] id in id == self?.settings.shard.id ? self : self?.shard(id) }
+        queries.executor = self
+        operatorTasks.onStep = { [unowned self] in carryOutRequests() }
     }
 
     /// The completions that must wake the event loop. The shard may receive the others later: before its next input, or at its next
@@ -157,58 +162,19 @@ package final class ShardServer: CommandExecutor {
         defer { isHandlingInput = wasHandlingInput }
         switch message {
         case .propose(let session, let sequence, let previous, let command):
-            // A command that can't be decoded would stop every replica that applies it.
-            guard node == settings.node || SessionCommand.isReadable(command, atLevel: replica.status.level.rawValue) else {
-                return loopback.send(.refused(session: session, sequence: sequence, .notLeader(nil)), to: node)
-            }
-            // The first command opens the session.
-            if sequence == 1, node != settings.node, replica.status.leads != nil { loopback.send(.level(featureLevel), to: node) }
-            if SessionCommand.isProcedure(command) {
-                procedureQueue?.take(from: node, previous: previous, command, isHeld: claim?.holdsScripts == true)
-            } else if refusesLocks(of: command) {
-                loopback.send(.refused(session: session, sequence: sequence, .busy), to: node)
-            } else {
-                replica.propose(from: node, session: session, sequence: sequence, previous: previous, command: command)
-            }
-        case .query(let token, .read(let wait as AwaitElements)):
-            blockedClientQueue.take(token, from: node, wait)
-            updateChangeReporting()
-        case .query(let token, .read(let stop as StopAwaiting)):
-            blockedClients?.leave(node, stop)
-            loopback.send(.answer(token: token, .done), to: node)
-        case .query(let token, .modifiedSlots) where replica.status.level == .v1,
-            .query(let token, .part) where replica.status.level == .v1:
-            // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
-            loopback.send(.queryRefused(token: token, replica.notLeader), to: node)
-        case .query(let token, .part) where replica.status.level < .v3: received(.query(token: token, .count), from: node)
-        case .query(let token, .logEnd): backups.findEnd(for: token) { [loopback] in loopback.send($0, to: node) }
-        case .query(let token, let query):
-            let id = QueryID(node: node, token: token)
-            if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
-            // A node repeats overdue reads. The first copy's answer serves both.
-            guard !replica.reads.contains(id) else { return }
-            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
-            if Command.query(query).concernsAllKeys { keyLists.begin(query, for: id) } else { replica.read(query, for: id) }
+            proposals.take(
+                from: node, session: session, sequence: sequence, previous: previous, command: command,
+                holdsScripts: claim?.holdsScripts == true, barredKeys: senders.barredKeys)
+        case .query(let token, let query): queries.take(query, token: token, from: node)
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
-        case .changesWanted: subscribe(node)
+        case .changesWanted: changes.subscribe(node, readingFrom: self)
         case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .rowsHash: snapshots.received(message, from: node)
         case .tableHash(let slot, let hash, let isCopy):
             hashes.received(TableHash(slot: Slot(slot), value: hash, isCopy: isCopy), from: node, report: onProblem)
         case .rowsHashWanted(let slot): hashes.hashRows(at: Slot(slot), for: node)
         }
-    }
-
-    /// Whether a command would newly lock keys that a hand-over or a script waits for. One transaction after the other would never leave them free.
-    /// From feature level 4 on, a request that may wait does so behind the script instead.
-    private func refusesLocks(of command: [UInt8]) -> Bool {
-        guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !senders.barredKeys.isEmpty,
-            case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
-        else { return false }
-        let locks: Footprint = step.footprint
-        let waits: Bool = step.mayWait && replica.status.level >= .v4
-        return senders.barredKeys.contains(where: locks.uses) || !waits && replica.proposals.waiting.barsLocks(locks)
     }
 
     package func completed(_ event: StorageEvent) {
@@ -221,12 +187,12 @@ package final class ShardServer: CommandExecutor {
         switch event {
         case .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused: snapshots.completed(event)
         case .jobDone:
-            procedures?.jobDone()
+            proposals.procedures?.jobDone()
             carryOutRequests()
         case .parts(let changes):
             transactions.changed(changes)
-            keyLists.partsChanged()
-            procedures?.keysWereFreed()
+            queries.partsChanged()
+            proposals.procedures?.keysWereFreed()
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
@@ -243,7 +209,7 @@ package final class ShardServer: CommandExecutor {
         timer.fired()
         isHandlingInput = true
         clients.tick()
-        blockedClients?.tick()
+        queries.blockedClients?.tick()
         senders.tick()
         snapshots.tick()
         hashes.tick(report: onProblem)
@@ -257,33 +223,21 @@ package final class ShardServer: CommandExecutor {
         senders.followLeader(replica.status.leads)
         shareLevel()
         replica.proposals.waiting.throttle(senders.throttledKeys)
-        blockedClients?.followLeader()
+        queries.blockedClients?.followLeader()
         claim?.tick()
         transactions.tick(isLeader: replica.status.leads != nil)
-        updateChangeReporting()
-        if publisher.expireCaches(hasClients: reportsChanges && hasTable, at: timing.now) { onChanges(nil) }
+        changes.tick()
         for (command, connection, completion) in levelGate.ready(replica.status) {
             execute(command, isLocal: false, connection: connection, completion: completion)
         }
         snapshots.leads(replica.status.leads != nil)
         deliverLocal()
-        advanceWaits()
+        proposals.advanceWaits()
         replica.endIteration()
         carryOutRequests()
         deliverLocal()
-        while let done = handovers.takeFinished(isLeader: replica.status.leads != nil, at: timing.now) { done() }
+        operatorTasks.finishHandovers()
         arm()
-    }
-
-    private func advanceWaits() {
-        if replica.proposals.waiting.takeTick() {
-            procedures?.checkDeadlines()
-            for proposal in replica.proposals.waiting.takeAnnouncements() {
-                loopback.send(.waiting(session: proposal.session, sequence: proposal.sequence), to: proposal.origin)
-            }
-        }
-        replica.proposals.admitWaiters()
-        procedures?.runNext()
     }
 
     /// Tells this node's clients the group's level. A leader also tells the nodes that have no replica.
@@ -303,11 +257,10 @@ package final class ShardServer: CommandExecutor {
                 onNotice(notice)
             case .snapshot(let need): snapshots.wanted(need)
             case .snapshotSize(let slot): snapshots.requestSize(atLeast: slot)
-            case .keysChanged(let changes):
-                blockedClients?.changed(changes)
-                senders.changed(changes)
-                publisher.publish(changes, at: timing.now)
-                onChanges(changes)
+            case .keysChanged(let keys):
+                queries.blockedClients?.changed(keys)
+                senders.changed(keys)
+                changes.changed(keys)
             }
         }
     }
@@ -320,9 +273,9 @@ package final class ShardServer: CommandExecutor {
     private func arm() {
         let deadline = min(
             replica.status.deadline, replica.expiry.deadline(under: replica.status.leads), levelGate.deadline, clients.deadline,
-            blockedClients?.deadline ?? .distantFuture, publisher.deadline,
+            queries.blockedClients?.deadline ?? .distantFuture, changes.deadline,
             senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashes.deadline,
-            replica.proposals.waiting.deadline, handovers.deadline, transactions.deadline)
+            replica.proposals.waiting.deadline, operatorTasks.deadline, transactions.deadline)
         timer.arm(at: deadline, timing)
     }
 
@@ -334,7 +287,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     package var featureLevel: UInt16 { replica.status.level.rawValue }
-    package var hasTable: Bool { replica.status.isMember && !replica.isWitness }
+    package var hasTable: Bool { replica.hasTable }
 
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !isClosed else { return completion(.failed(.replicaRemoved)) }
@@ -363,77 +316,30 @@ package final class ShardServer: CommandExecutor {
         guard replica.status.leads != nil, !isHandlingInput, !levelGate.holds(command, replica.status) else { return nil }
         return switch command {
         case .query(let query): replica.answerAtOnce(query)
-        case .mutation(.procedure(let procedure)): procedures?.answerAtOnce(procedure)
+        case .mutation(.procedure(let procedure)): proposals.procedures?.answerAtOnce(procedure)
         case .mutation: nil
         }
-    }
-
-    private var blockedClientQueue: BlockedClients {
-        if let blockedClients { return blockedClients }
-        let queue = BlockedClients(replica, loopback: loopback) { [unowned self] query, completion in
-            execute(.query(query), isLocal: true) { completion($0.outcome) }
-        }
-        blockedClients = queue
-        return queue
-    }
-
-    /// Nil if this node can't carry out procedures.
-    private var procedureQueue: Procedures? {
-        if procedures == nil, let procedurePort {
-            procedures = Procedures(port: procedurePort, replica: replica, table: table, requestTimeout: settings.cluster.requestTimeout)
-        }
-        return procedures
     }
 
     private func answer(_ answer: ReplicaAnswer) {
         switch answer {
         case .applied(let command, let isLeader):
             if command.kind == .late { senders.longCommandHasEnded() }
-            procedures?.applied(command)
-            // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
-            let origin = NodeID(rawValue: command.session.node)
-            guard command.session != .none, isLeader || origin == settings.node else { return }
-            loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
-        case .unlogged(let call, let reply):
-            loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .unlogged(reply)), to: call.origin)
+            proposals.applied(command, isLeader: isLeader)
+        case .unlogged(let call, let reply): proposals.answer(call, unlogged: reply)
         case .refused(let origin, let session, let sequence, let refusal):
-            loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
-        case .read(let id, let outcome) where id.node == settings.node:
-            clients.received(.answer(token: id.token, outcome), from: id.node)
-        case .read(let id, let outcome): loopback.send(message(answering: id.token, outcome), to: id.node)
-        case .readRefused(let id, let refusal):
-            let message = ServiceMessage.queryRefused(token: id.token, refusal)
-            if id.node == settings.node { clients.received(message, from: id.node) } else { loopback.send(message, to: id.node) }
+            proposals.refuse(session: session, sequence: sequence, refusal, to: origin)
+        case .read(let id, let outcome): queries.answer(id, with: outcome)
+        case .readRefused(let id, let refusal): queries.refuse(id, refusal)
         }
-    }
-
-    private func message(answering token: UInt64, _ outcome: Outcome) -> ServiceMessage {
-        let byteCount = outcome.byteCount
-        return byteCount <= settings.limits.remoteAnswerBytesMax
-            ? .answer(token: token, outcome) : .answerTooLarge(token: token, byteCount: UInt64(byteCount))
     }
 
     // MARK: Changed keys
 
     package func reportChanges(_ isWanted: Bool) {
-        reportsChanges = isWanted
-        updateChangeReporting()
+        changes.reportToClients(isWanted)
         // A quiescent replica has no other reason to set its timer.
         timing.requestIteration()
-    }
-
-    /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.
-    private func subscribe(_ node: NodeID) {
-        guard hasTable else { return }
-        let isNew = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
-        updateChangeReporting()
-        guard isNew else { return publisher.confirmSubscription(of: node) }
-        execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
-    }
-
-    private func updateChangeReporting() {
-        clients.watchChanges(reportsChanges && !hasTable)
-        publisher.updateTable(isNeededLocally: reportsChanges || blockedClients?.isNeeded ?? false || senders.needsChanges)
     }
 
     // MARK: Moving keys
@@ -442,63 +348,24 @@ package final class ShardServer: CommandExecutor {
         let host: KeySenders.Host = KeySenders.Host(
             execute: { [unowned self] command, isLocal, completion in
                 // The table has to report changes from a sender's first read on.
-                if isLocal { updateChangeReporting() }
+                if isLocal { changes.update() }
                 execute(command, isLocal: isLocal, completion: completion)
             }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
             // Blocked clients have to move to the new shard, and no change of a key would wake them.
-            keysHaveLeft: { [weak self] in self?.blockedClients?.changed(nil) }, transactions: transactions)
+            keysHaveLeft: { [weak self] in self?.queries.blockedClients?.changed(nil) }, transactions: transactions)
         return KeySenders(settings, host, timing)
     }
 
     // MARK: Administration
 
     package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
-        let name = settings.shard.name
-        switch task {
-        case .makeSnapshot: backups.makeSnapshot(completion: completion)
-        case .readSnapshot(let slot, let offset): backups.readSnapshot(slot: slot, offset: offset, completion: completion)
-        case .findLogEnd: backups.findEnd(through: clients, completion: completion)
-        case .readLog(let slot): backups.readLog(from: slot, completion: completion)
-        case .replace(let node): completion(changeMembers(.replacementWanted(node)))
-        case .setMembers(let nodes): completion(changeMembers(.membersWanted(nodes)))
-        case .trust(let node):
-            if let dispute = report.dispute {
-                hashes.trust(node, in: dispute, completion: completion)
-            } else {
-                completion(.error("this node knows of no tables of \(name) that differ: look with decree status"))
-            }
-        case .giveKeys(let link):
-            completion(refusalOfTransfers ?? senders.start(link))
-            updateChangeReporting()
-        case .callOff(let receiver):
-            if let refusal = refusalOfTransfers { completion(refusal) } else { senders.callOff(receiver, completion: completion) }
-        case .decide(let id, let commits): transactions.decide(id, commits: commits, completion: completion)
-        }
+        operatorTasks.perform(task, senders: senders, dispute: report.dispute, completion: completion)
         timing.requestIteration()
-    }
-
-    private var refusalOfTransfers: AdministrationReply? {
-        guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        return replica.status.level >= .v3 ? nil : AdministrationReply(.levelIsTooLow)
-    }
-
-    private func changeMembers(_ input: Input) -> AdministrationReply {
-        guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        defer { carryOutRequests() }
-        for notice in replica.step(input) {
-            switch notice {
-            case .replacement(_, .refused(let refusal)), .membersWanted(_, let refusal?): return AdministrationReply(refusal)
-            default: break
-            }
-        }
-        return .done
     }
 
     /// Hands leadership over if this replica leads. Calls `completion` once it does not lead any more, or after a timeout.
     package func handOver(completion: @escaping () -> Void) {
-        replica.step(.handoverWanted)
-        carryOutRequests()
-        handovers.add(until: timing.now + replica.group.settings.handoverTimeout, completion: completion)
+        operatorTasks.handOver(completion: completion)
         timing.requestIteration()
     }
 
@@ -527,6 +394,6 @@ package final class ShardServer: CommandExecutor {
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,
             ledgerReads: replica.log.readCount, writes: clients.writeCount, queries: clients.queryCount,
             localReads: replica.reads.localCount, awaitingLevel: levelGate.count,
-            handovers: handovers.count, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
+            handovers: operatorTasks.handoverCount, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
     }
 }

@@ -33,14 +33,16 @@ final class TransactionRecovery {
     private let timing: any TimingPort
     /// Commands wait for a decision at most about this long.
     private let waitMax: TimeSpan
-    private let executor: (ShardID) -> (any CommandExecutor)?
+    /// Finds the participants of a transaction, this shard among them.
+    var executor: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var parts: [TransactionID: Part] = [:]
     private var stalling: Set<TransactionID> = []
     /// When `tick` next has something to do.
     private(set) var deadline: Instant = .distantFuture
 
-    init(shard: String, timing: any TimingPort, requestTimeout: TimeSpan, executor: @escaping (ShardID) -> (any CommandExecutor)?) {
-        (self.shard, self.timing, self.executor) = (shard, timing, executor)
+    init(shard: String, timing: any TimingPort, requestTimeout: TimeSpan) {
+        self.shard = shard
+        self.timing = timing
         waitMax = max(requestTimeout / 2, Self.recoveryDelay * 2)
     }
 

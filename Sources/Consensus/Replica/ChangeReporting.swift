@@ -1,0 +1,56 @@
+import Commands
+import Paxos
+import Rows
+import ShardState
+
+/// Tells this node's clients and subscribed nodes which keys have changed. Asks this replica's table for the changes or, without one, a peer.
+final class ChangeReporting {
+    /// Called for this node's clients. Nil if any key may have changed.
+    var onChanges: (KeyChanges?) -> Void = { _ in }
+    /// Whether the shard itself needs the changes, for blocked clients or for keys that move.
+    var isNeededByShard: () -> Bool = { false }
+    private var isWantedByClients: Bool = false
+    private let publisher: ChangePublisher
+    private let replica: Replica
+    private let clients: any ClientPort
+    private let timing: any TimingPort
+
+    init(_ publisher: ChangePublisher, _ replica: Replica, clients: any ClientPort, timing: any TimingPort) {
+        self.publisher = publisher
+        self.replica = replica
+        self.clients = clients
+        self.timing = timing
+    }
+
+    var deadline: Instant { publisher.deadline }
+
+    func reportToClients(_ isWanted: Bool) {
+        isWantedByClients = isWanted
+        update()
+    }
+
+    /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.
+    func subscribe(_ node: NodeID, readingFrom shard: some CommandExecutor) {
+        guard replica.hasTable else { return }
+        let isNew: Bool = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
+        update()
+        guard isNew else { return publisher.confirmSubscription(of: node) }
+        shard.execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
+    }
+
+    /// Turns the reports of the table and of the peer on or off. Call it when `isNeededByShard` may have changed.
+    func update() {
+        clients.watchChanges(isWantedByClients && !replica.hasTable)
+        publisher.updateTable(isNeededLocally: isWantedByClients || isNeededByShard())
+    }
+
+    func tick() {
+        update()
+        if publisher.expireCaches(hasClients: isWantedByClients && replica.hasTable, at: timing.now) { onChanges(nil) }
+    }
+
+    func changed(_ changes: KeyChanges?) {
+        publisher.publish(changes, at: timing.now)
+        onChanges(changes)
+    }
+}

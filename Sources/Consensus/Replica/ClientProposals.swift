@@ -1,0 +1,101 @@
+import Commands
+import Paxos
+import Rows
+import ShardState
+import Sharding
+
+/// Takes the writes and procedures that the clients of all nodes propose to this replica, and sends back their outcomes.
+final class ClientProposals {
+    /// Nil before the first procedure that this node has to carry out.
+    private(set) var procedures: Procedures?
+    private let node: NodeID
+    private let requestTimeout: TimeSpan
+    private let replica: Replica
+    private let transactions: TransactionRecovery
+    private let procedurePort: (any ProcedurePort)?
+    private let table: any TablePort
+    private let loopback: Loopback
+
+    init(
+        _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, procedures: (any ProcedurePort)?,
+        table: any TablePort, loopback: Loopback
+    ) {
+        node = settings.node
+        requestTimeout = settings.cluster.requestTimeout
+        self.replica = replica
+        self.transactions = transactions
+        procedurePort = procedures
+        self.table = table
+        self.loopback = loopback
+    }
+
+    // MARK: Proposals
+
+    /// `holdsScripts` says whether procedures have to wait. `barredKeys` are the keys that a hand-over waits for.
+    func take(
+        from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8],
+        holdsScripts: @autoclosure () -> Bool, barredKeys: @autoclosure () -> [KeyBounds]
+    ) {
+        // A command that can't be decoded would stop every replica that applies it.
+        guard origin == node || SessionCommand.isReadable(command, atLevel: replica.status.level.rawValue) else {
+            return refuse(session: session, sequence: sequence, .notLeader(nil), to: origin)
+        }
+        // The first command opens the session.
+        if sequence == 1, origin != node, replica.status.leads != nil { loopback.send(.level(replica.status.level.rawValue), to: origin) }
+        if SessionCommand.isProcedure(command) {
+            procedureQueue?.take(from: origin, previous: previous, command, isHeld: holdsScripts())
+        } else if refusesLocks(of: command, barredKeys: barredKeys) {
+            refuse(session: session, sequence: sequence, .busy, to: origin)
+        } else {
+            replica.propose(from: origin, session: session, sequence: sequence, previous: previous, command: command)
+        }
+    }
+
+    func advanceWaits() {
+        if replica.proposals.waiting.takeTick() {
+            procedures?.checkDeadlines()
+            for proposal in replica.proposals.waiting.takeAnnouncements() {
+                loopback.send(.waiting(session: proposal.session, sequence: proposal.sequence), to: proposal.origin)
+            }
+        }
+        replica.proposals.admitWaiters()
+        procedures?.runNext()
+    }
+
+    /// Whether a command would newly lock keys that a hand-over or a script waits for. One transaction after the other would never leave them free.
+    /// From feature level 4 on, a request that may wait does so behind the script instead.
+    private func refusesLocks(of command: [UInt8], barredKeys: () -> [KeyBounds]) -> Bool {
+        guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !barredKeys().isEmpty,
+            case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
+        else { return false }
+        let locks: Footprint = step.footprint
+        let waits: Bool = step.mayWait && replica.status.level >= .v4
+        return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.barsLocks(locks)
+    }
+
+    /// Nil if this node can't carry out procedures.
+    private var procedureQueue: Procedures? {
+        if procedures == nil, let procedurePort {
+            procedures = Procedures(port: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)
+        }
+        return procedures
+    }
+
+    // MARK: Outcomes
+
+    func applied(_ command: AppliedCommand, isLeader: Bool) {
+        procedures?.applied(command)
+        // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
+        let origin: NodeID = NodeID(rawValue: command.session.node)
+        guard command.session != .none, isLeader || origin == node else { return }
+        loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
+    }
+
+    func answer(_ call: ProcedureCall, unlogged reply: Bytes) {
+        loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .unlogged(reply)), to: call.origin)
+    }
+
+    func refuse(session: SessionID, sequence: UInt64, _ refusal: Refusal, to origin: NodeID) {
+        loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
+    }
+}

@@ -1,0 +1,105 @@
+import Commands
+import Paxos
+import Rows
+import ShardState
+
+/// Takes the queries that the clients of all nodes send to this replica, and sends back their answers.
+final class ClientQueries {
+    /// The replica's server. It carries out the commands that `WATCH` and blocked clients need.
+    weak var executor: (any CommandExecutor)?
+    /// Nil before the first blocked client.
+    private(set) var blockedClients: BlockedClients?
+    private let node: NodeID
+    private let remoteAnswerBytesMax: Int
+    private let replica: Replica
+    private let transactions: TransactionRecovery
+    private let backups: BackupRequests
+    private let changes: ChangeReporting
+    private let clients: any ClientPort
+    private let loopback: Loopback
+    private lazy var watches: WatchRequests = WatchRequests(
+        execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
+        deliver: { [weak self] in self?.deliver($0) })
+    private lazy var keyLists: KeyListReads = KeyListReads(
+        transactions, read: { [unowned replica] in replica.read($0, for: $1) }, deliver: { [unowned self] in deliver($0) })
+
+    init(
+        _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, _ backups: BackupRequests,
+        _ changes: ChangeReporting, clients: any ClientPort, loopback: Loopback
+    ) {
+        node = settings.node
+        remoteAnswerBytesMax = settings.limits.remoteAnswerBytesMax
+        self.replica = replica
+        self.transactions = transactions
+        self.backups = backups
+        self.changes = changes
+        self.clients = clients
+        self.loopback = loopback
+    }
+
+    // MARK: Queries
+
+    func take(_ query: Query, token: UInt64, from origin: NodeID) {
+        switch query {
+        case .read(let wait as AwaitElements):
+            blockedClientQueue.take(token, from: origin, wait)
+            changes.update()
+        case .read(let stop as StopAwaiting):
+            blockedClients?.leave(origin, stop)
+            loopback.send(.answer(token: token, .done), to: origin)
+        case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level == .v1:
+            // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
+            loopback.send(.queryRefused(token: token, replica.notLeader), to: origin)
+        case .part where replica.status.level < .v3: take(.count, token: token, from: origin)
+        case .logEnd: backups.findEnd(for: token) { [loopback] in loopback.send($0, to: origin) }
+        default:
+            let id: QueryID = QueryID(node: origin, token: token)
+            if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
+            // A node repeats overdue reads. The first copy's answer serves both.
+            guard !replica.reads.contains(id) else { return }
+            if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
+            if Command.query(query).concernsAllKeys { keyLists.begin(query, for: id) } else { replica.read(query, for: id) }
+        }
+    }
+
+    /// Call it when the replica's parts of transactions across shards have changed.
+    func partsChanged() { keyLists.partsChanged() }
+
+    private var blockedClientQueue: BlockedClients {
+        if let blockedClients { return blockedClients }
+        let queue: BlockedClients = BlockedClients(replica, loopback: loopback) { [unowned self] query, completion in
+            executor?.execute(.query(query), isLocal: true) { completion($0.outcome) }
+        }
+        blockedClients = queue
+        return queue
+    }
+
+    // MARK: Answers
+
+    /// Returns true if the answer is to one step of a longer query, which then goes on.
+    func takes(_ answer: ReplicaAnswer) -> Bool {
+        watches.takes(answer) || keyLists.takes(answer) || backups.takes(answer) || blockedClients?.typeChecks.takes(answer) == true
+    }
+
+    func answer(_ id: QueryID, with outcome: Outcome) {
+        guard id.node != node else { return clients.received(.answer(token: id.token, outcome), from: id.node) }
+        let byteCount: Int = outcome.byteCount
+        let message: ServiceMessage =
+            byteCount <= remoteAnswerBytesMax
+            ? .answer(token: id.token, outcome) : .answerTooLarge(token: id.token, byteCount: UInt64(byteCount))
+        loopback.send(message, to: id.node)
+    }
+
+    func refuse(_ id: QueryID, _ refusal: Refusal) {
+        let message: ServiceMessage = .queryRefused(token: id.token, refusal)
+        if id.node == node { clients.received(message, from: id.node) } else { loopback.send(message, to: id.node) }
+    }
+
+    private func deliver(_ result: ReplicaAnswer) {
+        switch result {
+        case .read(let id, let outcome): answer(id, with: outcome)
+        case .readRefused(let id, let refusal): refuse(id, refusal)
+        case .applied, .refused, .unlogged: break
+        }
+    }
+}

@@ -1,0 +1,88 @@
+import Paxos
+import ShardState
+
+/// Carries out what operators ask of one replica: backups, changes of members, moves of keys, repairs, and hand-overs of leadership.
+final class OperatorTasks {
+    /// Called after each input to the group. The server has to carry out the group's requests before the task goes on.
+    var onStep: () -> Void = {}
+    private var handovers: Handovers = Handovers()
+    private let shardName: String
+    private let replica: Replica
+    private let hashes: TableHashExchange
+    private let backups: BackupRequests
+    private let transactions: TransactionRecovery
+    private let changes: ChangeReporting
+    private let clients: any ClientPort
+    private let timing: any TimingPort
+
+    init(
+        shard: String, _ replica: Replica, _ hashes: TableHashExchange, _ backups: BackupRequests,
+        _ transactions: TransactionRecovery, _ changes: ChangeReporting, clients: any ClientPort, timing: any TimingPort
+    ) {
+        shardName = shard
+        self.replica = replica
+        self.hashes = hashes
+        self.backups = backups
+        self.transactions = transactions
+        self.changes = changes
+        self.clients = clients
+        self.timing = timing
+    }
+
+    var deadline: Instant { handovers.deadline }
+    var handoverCount: Int { handovers.count }
+
+    /// `dispute` finds the tables that differ, as the replica's report shows them.
+    func perform(
+        _ task: ShardTask, senders: KeySenders, dispute: @autoclosure () -> TableDispute?,
+        completion: @escaping (AdministrationReply) -> Void
+    ) {
+        switch task {
+        case .makeSnapshot: backups.makeSnapshot(completion: completion)
+        case .readSnapshot(let slot, let offset): backups.readSnapshot(slot: slot, offset: offset, completion: completion)
+        case .findLogEnd: backups.findEnd(through: clients, completion: completion)
+        case .readLog(let slot): backups.readLog(from: slot, completion: completion)
+        case .replace(let node): completion(changeMembers(.replacementWanted(node)))
+        case .setMembers(let nodes): completion(changeMembers(.membersWanted(nodes)))
+        case .trust(let node):
+            if let dispute = dispute() {
+                hashes.trust(node, in: dispute, completion: completion)
+            } else {
+                completion(.error("this node knows of no tables of \(shardName) that differ: look with decree status"))
+            }
+        case .giveKeys(let link):
+            completion(refusalOfTransfers ?? senders.start(link))
+            changes.update()
+        case .callOff(let receiver):
+            if let refusal = refusalOfTransfers { completion(refusal) } else { senders.callOff(receiver, completion: completion) }
+        case .decide(let id, let commits): transactions.decide(id, commits: commits, completion: completion)
+        }
+    }
+
+    func handOver(completion: @escaping () -> Void) {
+        replica.step(.handoverWanted)
+        onStep()
+        handovers.add(until: timing.now + replica.group.settings.handoverTimeout, completion: completion)
+    }
+
+    func finishHandovers() {
+        while let done = handovers.takeFinished(isLeader: replica.status.leads != nil, at: timing.now) { done() }
+    }
+
+    private var refusalOfTransfers: AdministrationReply? {
+        guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
+        return replica.status.level >= .v3 ? nil : AdministrationReply(.levelIsTooLow)
+    }
+
+    private func changeMembers(_ input: Input) -> AdministrationReply {
+        guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
+        defer { onStep() }
+        for notice in replica.step(input) {
+            switch notice {
+            case .replacement(_, .refused(let refusal)), .membersWanted(_, let refusal?): return AdministrationReply(refusal)
+            default: break
+            }
+        }
+        return .done
+    }
+}
