@@ -44,8 +44,8 @@ final class PendingQuery {
     let deadline: Instant
     /// That of its first attempt, if it has been locked before. Each attempt has a new `deadline`, since those have to ascend.
     var firstDeadline: Instant?
-    var isSent: Bool = false
-    var sentAt: Instant = .zero
+    /// Nil while it has to be sent, or sent again.
+    var sentAt: Instant?
     let completion: ShardClient.Completion
 
     init(query: Query, deadline: Instant, completion: @escaping ShardClient.Completion) {

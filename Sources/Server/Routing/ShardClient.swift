@@ -58,11 +58,7 @@ final class ShardClient {
     /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
     private var deferred: DeferredWrites
-    private var queries: PendingRing<PendingQuery>
-    /// The writes that stand for locked queries. Later queries must not come before these have their place in the log.
-    private var loggedQueries: [UInt64] = []
-    /// Locked queries that are sent again in a moment.
-    private var lockedQueries: (all: [PendingQuery], until: Instant) = ([], .distantFuture)
+    private let queries: PendingQueries
     private var retryAt: Instant?
     /// The leader has refused a write for lack of room since the last retry.
     private var wasDiskFull: Bool = false
@@ -82,8 +78,7 @@ final class ShardClient {
         limits = settings.limits
         self.timing = timing
         self.send = send
-        // An answer to an earlier process of this node may still arrive, so tokens start at a random number.
-        queries = PendingRing(base: timing.random() >> 16 + 1)
+        queries = PendingQueries(requestTimeout: requestTimeout, failures, timing, send: send)
     }
 
     var peers: [NodeID] {
@@ -92,10 +87,12 @@ final class ShardClient {
     }
 
     private var leader: NodeID? { search.leader }
+    /// Where queries go. Nil while none may be sent.
+    private var queryDestination: NodeID? { retryAt == nil ? leader : nil }
     var waits: [Wait] { deferred.waits(at: timing.now) }
     var writeCount: Int { writes.openCount + deferred.count }
     var awaitsOutcomes: Bool { deferred.count > 0 || firstWaiting != nil }
-    var queryCount: Int { queries.openCount + lockedQueries.all.count }
+    var queryCount: Int { queries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
     private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
 
@@ -114,14 +111,10 @@ final class ShardClient {
     func query(_ query: Query, firstDeadline: Instant? = nil, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
         guard queryCount < limits.queriesMax else { return completion(.failed(failures.full)) }
-        let pending = PendingQuery(query: query, deadline: timing.now + requestTimeout, completion: completion)
-        pending.firstDeadline = firstDeadline
-        sendQuery(queries.append(pending))
+        queries.add(query, firstDeadline: firstDeadline, sendingTo: queryDestination, completion: completion)
     }
 
-    func removeQueries() -> [Completion] {
-        (queries.numbers.compactMap { queries.remove($0) } + exchange(&lockedQueries, with: ([], .distantFuture)).all).map(\.completion)
-    }
+    func removeQueries() -> [Completion] { queries.removeAll() }
 
     private func openSessionIfNeeded() {
         guard case .none = session else { return }
@@ -146,10 +139,7 @@ final class ShardClient {
         run = SessionRun(from: writes.base, takenBelow: taken)
         for number in writes.numbers { writes[number]?.isWaiting = false }
         sendRun()
-        for token in queries.numbers {
-            queries[token]?.isSent = false
-            sendQuery(token)
-        }
+        queries.resendAll(to: queryDestination)
     }
 
     private func sendRun() {
@@ -184,13 +174,6 @@ final class ShardClient {
         }
     }
 
-    private func sendQuery(_ token: UInt64) {
-        guard let leader, retryAt == nil, loggedQueries.isEmpty, let query = queries[token], !query.isSent else { return }
-        query.isSent = true
-        query.sentAt = timing.now
-        send(.query(token: token, query.query), leader)
-    }
-
     // MARK: Answers
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
@@ -210,13 +193,12 @@ final class ShardClient {
         case .refused(let session, let sequence, let refusal):
             if session == self.session.id { refused(sequence, refusal, by: sender) }
             releaseQueries()
-        case .answer(let token, let outcome):
-            queries.remove(token)?.completion(.outcome(outcome))
+        case .answer(let token, let outcome): queries.finish(token, with: .outcome(outcome))
         case .queryRefused(let token, let refusal):
             if !search.isOutdated(refusal, of: sender) { queryRefused(token, refusal) }
         case .answerTooLarge(let token, let byteCount):
-            queries.remove(token)?.completion(
-                .failed(.tooLarge("the answer of \(byteCount) bytes is more than one node sends another: ask for less at once")))
+            let text: String = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
+            queries.finish(token, with: .failed(.tooLarge(text)))
         case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica,
             .leads, .level, .changesWanted, .changes:
             break
@@ -281,30 +263,16 @@ final class ShardClient {
         }
     }
 
-    /// The later queries follow it into the log, since one of them may belong to the same pipeline.
     private func queryIsLocked(_ token: UInt64) {
-        guard let first = queries[token] else { return }
-        guard first.query.inLog != nil else {
-            _ = queries.remove(token)
-            guard timing.now < first.firstDeadline ?? first.deadline else {
-                return first.completion(.failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))
-            }
-            lockedQueries = (lockedQueries.all + [first], min(lockedQueries.until, timing.now + Self.retryDelay))
-            return
-        }
-        let logged = queries.numbers.filter { $0 >= token && queries[$0]?.query.inLog != nil }.compactMap { queries.remove($0) }
-        for pending in logged {
+        for pending in queries.foundLocked(token, retryDelay: Self.retryDelay) {
             guard let transaction = pending.query.inLog else { continue }
             write(.transaction(transaction), of: .loggedQueries) { pending.completion(pending.query.reply(ofLogged: $0)) }
-            if writes[writes.next - 1]?.connection == .loggedQueries { loggedQueries.append(writes.next - 1) }
+            if writes[writes.next - 1]?.connection == .loggedQueries { queries.holdBack(behind: writes.next - 1) }
         }
     }
 
     private func releaseQueries() {
-        guard !loggedQueries.isEmpty else { return }
-        while let last = loggedQueries.last, writes[last] == nil { loggedQueries.removeLast() }
-        guard loggedQueries.isEmpty else { return }
-        for token in queries.numbers { sendQuery(token) }
+        if queries.isHeldBack { queries.release(to: queryDestination) { writes[$0] != nil } }
     }
 
     /// The leader has answered a procedure as a read. Another attempt may write, so then only the log's answer counts. An earlier command of
@@ -346,14 +314,14 @@ final class ShardClient {
     }
 
     private func queryRefused(_ token: UInt64, _ refusal: Refusal) {
-        guard queries[token] != nil else { return }
+        guard queries.contains(token) else { return }
         switch refusal {
-        case .busy: queries.remove(token)?.completion(.failed(failures.leaderBusy))
-        case .diskFull: queries.remove(token)?.completion(.failed(failures.diskFull))
+        case .busy: queries.finish(token, with: .failed(failures.leaderBusy))
+        case .diskFull: queries.finish(token, with: .failed(failures.diskFull))
         case .notLeader(let hint):
             // The node asked before refuses this query, but the client has already sent it to the leader that the hint names.
             if let named = search.redirection(to: hint), named == leader { return }
-            queries[token]?.isSent = false
+            queries.markUnsent(token)
             follow(hint)
         }
     }
@@ -393,7 +361,7 @@ final class ShardClient {
             openSessionIfNeeded()
             for write in retries { _ = writes.append(write) }
         }
-        loggedQueries = writes.numbers.filter { writes[$0]?.connection == .loggedQueries }
+        queries.loggedWritesRenumbered(to: writes.numbers.filter { writes[$0]?.connection == .loggedQueries })
         resendAll()
         for completion in failed { completion(.failed(failures.indeterminate)) }
     }
@@ -416,7 +384,7 @@ final class ShardClient {
 
     /// The next moment at which `tick` has something to do.
     var deadline: Instant {
-        var deadline = min(retryAt ?? .distantFuture, firstExpiry, deferred.deadline, lockedQueries.until)
+        var deadline = min(retryAt ?? .distantFuture, firstExpiry, deferred.deadline, queries.deadline)
         // Includes only what `tick` acts on: a deadline that stays in the past would wake the event loop endlessly.
         if retryAt == nil { deadline = min(deadline, overdueAt) }
         return min(deadline, keepAliveAt)
@@ -425,7 +393,7 @@ final class ShardClient {
     /// When the answer to the oldest write or query that was sent is overdue.
     private var overdueAt: Instant {
         guard leader != nil else { return .distantFuture }
-        let query = queries[queries.base].flatMap { $0.isSent ? $0.sentAt + resendDelay : nil }
+        let query: Instant? = queries.oldestSentAt.map { $0 + resendDelay }
         return min(overdueAt(writes.base), overdueAt(run.firstActive), query ?? .distantFuture)
     }
 
@@ -436,11 +404,7 @@ final class ShardClient {
     }
 
     /// Deadlines ascend with the numbers, except for the session's own commands, which have none.
-    private var firstExpiry: Instant {
-        min(
-            firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture,
-            queries[queries.base]?.deadline ?? .distantFuture)
-    }
+    private var firstExpiry: Instant { firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture }
 
     private var firstWaiting: UInt64? {
         var number = writes.base
@@ -456,10 +420,8 @@ final class ShardClient {
         expire(now)
         releaseQueries()
         if now >= deferred.deadline { askForDeferred() }
-        if now >= lockedQueries.until {
-            for pending in exchange(&lockedQueries, with: ([], .distantFuture)).all {
-                query(pending.query, firstDeadline: pending.firstDeadline ?? pending.deadline, completion: pending.completion)
-            }
+        for pending in queries.removeLocked(dueAt: now) {
+            query(pending.query, firstDeadline: pending.firstDeadline ?? pending.deadline, completion: pending.completion)
         }
         if let retryAt, now >= retryAt {
             if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }
@@ -496,9 +458,6 @@ final class ShardClient {
                 : .unavailable("no leader of shard \(failures.shardName) could be reached within \(waited): nothing happened")
             write.completion?(.failed(failure))
         }
-        while let query = queries[queries.base], query.deadline <= now {
-            _ = queries.remove(queries.base)
-            query.completion(.failed(.unavailable("no leader of shard \(failures.shardName) answered within \(waited)")))
-        }
+        queries.expire(at: now)
     }
 }
