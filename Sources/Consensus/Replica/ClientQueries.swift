@@ -47,10 +47,7 @@ final class ClientQueries {
         case .read(let stop as StopAwaiting):
             blockedClients?.leave(origin, stop)
             loopback.send(.answer(token: token, .done), to: origin)
-        case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level == .v1:
-            // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
-            loopback.send(.queryRefused(token: token, replica.notLeader), to: origin)
-        case .part where replica.status.level < .v3: take(.count, token: token, from: origin)
+        case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level < .v3: takeBelowLevel(token, from: origin)
         case .logEnd: backups.findEnd(for: token) { [loopback] in loopback.send($0, to: origin) }
         default:
             let id: QueryID = QueryID(node: origin, token: token)
@@ -72,6 +69,13 @@ final class ClientQueries {
         }
         blockedClients = queue
         return queue
+    }
+
+    /// Handles a query that the group's feature level does not have yet.
+    private func takeBelowLevel(_ token: UInt64, from origin: NodeID) {
+        guard replica.status.level == .v1 else { return take(.count, token: token, from: origin) }
+        // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
+        loopback.send(.queryRefused(token: token, replica.notLeader), to: origin)
     }
 
     // MARK: Answers

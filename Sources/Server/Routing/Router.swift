@@ -280,10 +280,7 @@ package final class Router: CommandService {
         if isWatch || isLocal, let split = split() { return split.execute(at: executors, isLocal: isLocal, completion: completion) }
         coordinate(command, connection, completion) {
             if let split = split() { return split.execute(at: executors, isLocal: false, completion: completion) }
-            let names: [String] = [0, other].map {
-                "\(KeyText.quoted(Database.name(of: keys[$0]))) is in \(cluster.ordinal(owning: keys[$0]).map { cluster.shards[$0].name } ?? "")"
-            }
-            completion(.failed(.crossShardBelowLevel(names.joined(separator: " and "))))
+            completion(.failed(.crossShardBelowLevel(keys[0], keys[other], in: cluster)))
         }
     }
 
@@ -348,13 +345,6 @@ extension ServiceFailure {
     static func noShard(_ key: Key, in cluster: ClusterDescription) -> ServiceFailure {
         .noShard(cluster.textForUnowned(Database.name(of: key)))
     }
-
-    fileprivate static func crossShardBelowLevel(_ cause: String) -> ServiceFailure {
-        .crossShard("\(cause): an atomic command can use several shards once every node runs decree \(FeatureLevel.v3.release) or newer")
-    }
-
-    fileprivate static let needsOtherShardBelowLevel: ServiceFailure = crossShardBelowLevel("the script uses a key of another shard")
-    fileprivate static let allKeysBelowLevel: ServiceFailure = crossShardBelowLevel("the transaction has a command for all keys")
 }
 
 /// Requests that concern several shards.
