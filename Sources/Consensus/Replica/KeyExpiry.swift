@@ -146,7 +146,8 @@ final class KeyExpiry {
         // Without the time the leader can't propose removals, and the next time may be earlier. So reported keys may be left.
         if clock.time(at: now) == nil {
             term.searchesFromStart = true
-            (term.removals, term.pacedInFlight) = ([], 0)
+            term.removals = []
+            term.pacedInFlight = 0
         }
         if isNew || clock.isCorrectionDue(at: now), let electorate = electorate() {
             clock.note(wallClock: timing.stamp, of: node, at: now)
@@ -157,7 +158,9 @@ final class KeyExpiry {
         guard let time = clock.time(at: now), let dueAt = searchDueAt, dueAt <= time else { return }
         let search: Search = hasPacedRoom ? .paced : .debt
         table.findExpired(at: time, fromStart: term.searchesFromStart, onlyDebt: search == .debt)
-        (term.search, term.searchesFromStart, term.searchedAt) = (search, false, time)
+        term.search = search
+        term.searchesFromStart = false
+        term.searchedAt = time
     }
 
     /// The next moment at which `tick` has something to do.
@@ -177,7 +180,8 @@ final class KeyExpiry {
         let isLogAhead: Bool = report.time > time ?? .max
         clock.reaches(report.time, at: timing.now)
         if isLeader, isLogAhead { reportLead() }
-        (term.nextExpiry, term.hasDebt) = (report.next, report.hasDebt)
+        term.nextExpiry = report.next
+        term.hasDebt = report.hasDebt
         guard let expired = report.expired else { return }
         let search: Search? = term.search.take()
         guard isLeader, !expired.isEmpty else { return }

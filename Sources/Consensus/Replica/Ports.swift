@@ -225,9 +225,15 @@ package struct PartChanges: Sendable {
     /// All others are gone.
     let isComplete: Bool
 
-    package init(_ parts: [TransactionID: OpenTransaction?]) { (self.parts, isComplete) = (parts, false) }
+    package init(_ parts: [TransactionID: OpenTransaction?]) {
+        self.parts = parts
+        isComplete = false
+    }
 
-    package init(all: [OpenTransaction]) { (parts, isComplete) = (Dictionary(uniqueKeysWithValues: all.map { ($0.id, $0) }), true) }
+    package init(all: [OpenTransaction]) {
+        parts = Dictionary(uniqueKeysWithValues: all.map { ($0.id, $0) })
+        isComplete = true
+    }
 }
 
 package enum StorageEvent: Sendable {

@@ -24,7 +24,10 @@ struct SessionOrder {
     private var sessions: Sessions = [:]
 
     mutating func lookUp(_ session: SessionID, under ballot: Ballot) -> Lookup {
-        if self.ballot != ballot { (self.ballot, sessions) = (ballot, [:]) }
+        if self.ballot != ballot {
+            self.ballot = ballot
+            sessions = [:]
+        }
         return Lookup(session: session, index: sessions.index(forKey: session))
     }
 

@@ -67,7 +67,8 @@ package struct ShardReport: Hashable, Sendable {
         _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
         _ transactions: [OverdueTransaction], at now: Instant
     ) {
-        (self.keyMoves, self.transactions) = (keyMoves, transactions)
+        self.keyMoves = keyMoves
+        self.transactions = transactions
         replica.updateLease()
         let group = replica.group
         role =

@@ -18,7 +18,8 @@ struct StepPacing {
     /// Call it while a step is wanted. Returns true if the caller has to propose one. `farRoundTrip` is nil unless the quorum is far.
     mutating func takeStep(under ballot: Ballot, behind proposals: ProposalQueue, farRoundTrip: TimeSpan?) -> Bool {
         if self.ballot != ballot {
-            (self.ballot, inFlightCount) = (ballot, 0)
+            self.ballot = ballot
+            inFlightCount = 0
             work.reset()
         }
         // Steps must not pile up in the queue. The count alone does not prevent that: those of an earlier leader lower it too.

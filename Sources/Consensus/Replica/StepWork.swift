@@ -29,7 +29,8 @@ package struct StepWork {
     package mutating func tableApplied(stepCount: Int, hasMore: Bool, at now: Instant) {
         guard let since = busySince, var next = sample else { return }
         busySince = hasMore ? now : nil
-        (next.stepCount, next.busyTime) = (next.stepCount + Int64(stepCount), next.busyTime + (now - since))
+        next.stepCount = next.stepCount + Int64(stepCount)
+        next.busyTime = next.busyTime + (now - since)
         sample = next
         guard next.stepCount >= Self.sampleCount || next.busyTime >= Self.usualTime * Self.sampleCount else { return }
         let allowed: TimeSpan = Swift.max(Self.usualTime * next.stepCount, now - (next.since + next.busyTime))

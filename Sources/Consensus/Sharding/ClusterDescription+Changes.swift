@@ -41,8 +41,10 @@ extension ClusterDescription {
         if let lost = history.addedRanges.first(where: { range in !added.contains { $0 == range } }) {
             return "it changes the keys with which \(lost.name) was added: keep its line and added:, as DECREE CONFIG shows them"
         }
-        let (originals, nextOriginals) = (history.originalRanges, next.history.originalRanges)
-        let (former, ranges) = (originals.map { "\($0.name) \($0.text)" }, nextOriginals.map { "\($0.name) \($0.text)" })
+        let originals = history.originalRanges
+        let nextOriginals = next.history.originalRanges
+        let former = originals.map { "\($0.name) \($0.text)" }
+        let ranges = nextOriginals.map { "\($0.name) \($0.text)" }
         guard former != ranges else { return obstacle(toSplitsOf: next) }
         // Nodes compare the ranges as they are written, and the parts of a split range add up to its shortest form.
         for (old, new) in zip(originals, nextOriginals) where old.name == new.name && old.text != new.text {

@@ -29,7 +29,8 @@ package struct ClusterDescription: Hashable, Sendable {
         self.nodes = nodes
         let ordered: [ShardDescription] = ShardHistory.ordered(shards)
         let existing: [ShardDescription] = ordered.filter { !$0.isRemoved }
-        (self.shards, removedShards) = (existing, ordered.filter(\.isRemoved))
+        self.shards = existing
+        removedShards = ordered.filter(\.isRemoved)
         history = ShardHistory(ordered)
         ownerOrdinals = existing.indices.filter { existing[$0].target == nil }
         self.settings = settings
@@ -97,7 +98,10 @@ package struct ShardDescription: Hashable, Sendable {
         id: ShardID, name: String, keys: KeyRange, preferredLeader: NodeID?, nodes: [NodeID]? = nil, source: ShardID? = nil,
         witnesses: [NodeID] = [], target: ShardID? = nil, isRemoved: Bool = false, isAdded: Bool = false
     ) {
-        (self.source, self.target, self.isRemoved, self.isAdded) = (source, target, isRemoved, isAdded)
+        self.source = source
+        self.target = target
+        self.isRemoved = isRemoved
+        self.isAdded = isAdded
         self.witnesses = witnesses
         self.id = id
         self.name = name

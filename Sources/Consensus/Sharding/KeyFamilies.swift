@@ -17,7 +17,8 @@ package struct KeyFamilies: Hashable, Sendable {
         let families = sizes.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         guard families.count > 1 else { return nil }
         let half = families.reduce(0) { $0 + $1.value } / 2
-        var (place, before) = (1, families[0].value)
+        var place = 1
+        var before = families[0].value
         while place < families.count - 1, before + families[place].value / 2 < half {
             before += families[place].value
             place += 1

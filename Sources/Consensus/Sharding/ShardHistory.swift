@@ -30,7 +30,8 @@ package struct ShardHistory: Hashable, Sendable {
         let ascending: [ShardDescription] = all.sorted { $0.keys.lower.lexicographicallyPrecedes($1.keys.lower) }
         guard all.contains(where: { $0.target != nil }) else { return ascending }
         var byTarget: [ShardID?: [ShardDescription]] = Dictionary(grouping: ascending, by: \.target)
-        var (stack, reversed): ([ShardDescription], [ShardDescription]) = (byTarget.removeValue(forKey: nil) ?? [], [])
+        var stack: [ShardDescription] = byTarget.removeValue(forKey: nil) ?? []
+        var reversed: [ShardDescription] = []
         while let last = stack.popLast() {
             reversed.append(last)
             stack += byTarget.removeValue(forKey: last.id) ?? []
@@ -48,7 +49,8 @@ package struct ShardHistory: Hashable, Sendable {
 
     /// The shard, and all that are split off it, directly or not. Each comes after its source.
     package func family(of shard: ShardDescription) -> [ShardDescription] {
-        var (family, ids) = ([shard], Set([shard.id]))
+        var family = [shard]
+        var ids = Set([shard.id])
         for other in shards where other.source.map(ids.contains) ?? false {
             family.append(other)
             ids.insert(other.id)

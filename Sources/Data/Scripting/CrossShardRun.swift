@@ -22,7 +22,8 @@ struct CrossShardRun {
         guard let whole = command.asTransaction, try source.areUnchanged(whole.conditions) else {
             return CrossShardResult(outcome: .transaction(nil), writes: [])
         }
-        var (outcomes, byteCount): ([Outcome], Int) = ([], 0)
+        var outcomes: [Outcome] = []
+        var byteCount: Int = 0
         for part in whole.commands {
             outcomes.append(try outcome(of: part))
             byteCount += outcomes[outcomes.count - 1].byteCount

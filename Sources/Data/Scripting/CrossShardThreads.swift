@@ -14,7 +14,10 @@ final class CrossShardThreads: CrossShardPort {
     private var count: Int = 0
     private var waiting: Deque<(any ScriptThread) -> Void> = []
 
-    init(_ engine: ScriptEngine, on eventLoop: any EventLoop) { (self.engine, self.eventLoop) = (engine, eventLoop) }
+    init(_ engine: ScriptEngine, on eventLoop: any EventLoop) {
+        self.engine = engine
+        self.eventLoop = eventLoop
+    }
 
     var killCount: Int { engine.killCount.load(ordering: .relaxed) }
 

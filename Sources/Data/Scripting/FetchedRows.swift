@@ -17,7 +17,9 @@ final class FetchedRows: RowSource {
     private(set) var hasGuessed: Bool = false
 
     init(_ rows: NIOLoopBound<any CrossShardRows>, on eventLoop: any EventLoop, thread: any ScriptThread) {
-        (self.rows, self.eventLoop, self.thread) = (rows, eventLoop, thread)
+        self.rows = rows
+        self.eventLoop = eventLoop
+        self.thread = thread
     }
 
     var featureLevel: UInt16 { FeatureLevel.v3.rawValue }

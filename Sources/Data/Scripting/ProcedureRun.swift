@@ -221,7 +221,10 @@ final class ProcedureRun {
             staged = Flush(database: nil)
         }
         let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows) }
-        if write.isFlush { (deletesAll, emptied) = (true, [:]) }
+        if write.isFlush {
+            deletesAll = true
+            emptied = [:]
+        }
         if case .failed = outcome { return outcome }
         mutations.append(mutation)
         effectByteCount += command.byteCount

@@ -32,7 +32,8 @@ package final class ScriptCache: Sendable {
         let hash = SHA1.hexadecimal(source)
         return state.withLock { state in
             guard state.sources[hash] == nil else { return (hash, false) }
-            (state.sources[hash], state.hashes[source]) = (source, hash)
+            state.sources[hash] = source
+            state.hashes[source] = hash
             state.order.append(hash)
             state.byteCount += source.count
             while state.byteCount > Self.byteCountMax, state.order.count > 1,

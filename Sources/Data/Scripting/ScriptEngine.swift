@@ -36,7 +36,9 @@ package final class ScriptEngine: Sendable {
         cluster: ClusterDescription, parser: CommandParser, commands: any CommandPort, keysReplyMax: Int,
         log: @escaping @Sendable (String) -> Void, thread: (any ScriptThread)?
     ) {
-        (self.parser, self.keysReplyMax, self.log) = (parser, keysReplyMax, log)
+        self.parser = parser
+        self.keysReplyMax = keysReplyMax
+        self.log = log
         commandPort = Mutex(commands)
         makeThread = { thread ?? DispatchScriptThread() }
         self.thread = makeThread()
@@ -128,7 +130,9 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
     private let eventLoop: any EventLoop
 
     init(engine: ScriptEngine, keys: [KeyRange], thread: any ScriptThread, eventLoop: any EventLoop) {
-        (self.engine, self.thread, self.eventLoop) = (engine, thread, eventLoop)
+        self.engine = engine
+        self.thread = thread
+        self.eventLoop = eventLoop
         self.keys = Mutex(keys)
     }
 

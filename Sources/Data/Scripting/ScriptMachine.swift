@@ -95,7 +95,10 @@ final class ScriptMachine {
         _ run: (OpaquePointer, UnsafePointer<CChar>?, ScriptBytes) -> ScriptEnd
     ) -> End {
         self.caller = caller
-        defer { (self.caller, output) = (nil, []) }
+        defer {
+            self.caller = nil
+            output = []
+        }
         guard let machine = machine ?? makeMachine() else { return .outOfMemory }
         switch source.withUnsafeBytes({ source in withName(name) { run(machine, $0, ScriptBytes(source)) } }) {
         case ScriptFinished: return .reply(output)

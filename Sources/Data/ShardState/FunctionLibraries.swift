@@ -86,9 +86,11 @@ extension FunctionLibrary: ByteForm {
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        let (name, source) = (try reader.readCounted(), try reader.readCounted())
+        let name = try reader.readCounted()
+        let source = try reader.readCounted()
         let functions = try reader.readList { (reader) throws(CodingError) in
-            let (name, isReadOnly) = (try reader.readCounted(), try reader.readFlag("the flags of a function"))
+            let name = try reader.readCounted()
+            let isReadOnly = try reader.readFlag("the flags of a function")
             return Function(name: name, isReadOnly: isReadOnly, description: try reader.readOptional())
         }
         self.init(name: name, source: source, functions: functions)

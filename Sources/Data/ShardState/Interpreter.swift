@@ -16,7 +16,10 @@ struct Interpreter: Hashable, Sendable {
     private var answerBytesMax: Int = .max
 
     init(libraries: FunctionLibraries, transfers: KeyTransfers, absentKeys: AbsentKeys, valueBytesMax: Int) {
-        (self.libraries, self.transfers, self.absentKeys, self.valueBytesMax) = (libraries, transfers, absentKeys, valueBytesMax)
+        self.libraries = libraries
+        self.transfers = transfers
+        self.absentKeys = absentKeys
+        self.valueBytesMax = valueBytesMax
     }
 
     // MARK: Mutations
@@ -108,7 +111,8 @@ struct Interpreter: Hashable, Sendable {
 
     /// A key may have been written again since the leader found it (docs/internals/expiry.md).
     private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, limit: WorkLimit?) throws -> Int64 {
-        var (count, progress) = (Int64(0), WriteProgress(room: limit?.room ?? .max))
+        var count = Int64(0)
+        var progress = WriteProgress(room: limit?.room ?? .max)
         defer { limit?.room = progress.room }
         for key in keys {
             if let state = try rows.state(of: key) {

@@ -21,7 +21,10 @@ package struct Procedure: Hashable, Sendable {
         /// Nil on the way to a leader that probably has it.
         package var text: Bytes?
 
-        package init(hash: Bytes, text: Bytes?) { (self.hash, self.text) = (hash, text) }
+        package init(hash: Bytes, text: Bytes?) {
+            self.hash = hash
+            self.text = text
+        }
     }
 
     /// Stands for the reply of a procedure whose writes have found no room. Any other reply has at least one byte.
@@ -88,7 +91,9 @@ package struct Procedure: Hashable, Sendable {
     package var withSourcesInRequests: Procedure {
         let texts = Dictionary(sources.map { ($0.hash, $0.text) }) { first, _ in first }
         var procedure = self
-        (procedure.sources, procedure.position, procedure.tracker) = ([], nil, nil)
+        procedure.sources = []
+        procedure.position = nil
+        procedure.tracker = nil
         procedure.requests = requests.map { request in
             guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return request }
             return [Bytes("EVAL".utf8) + request[0].dropFirst("EVALSHA".utf8.count), text] + request.dropFirst(2)
@@ -131,8 +136,10 @@ extension Procedure {
     init(from reader: inout ByteReader) throws(CodingError) {
         let flags = try reader.read(UInt8.self)
         guard let database = Database(Int64((flags & ~Self.thirdLevelFlag) >> 1)) else { throw .malformed("the flags of a procedure") }
-        let (version, user) = (try reader.read(UInt8.self), try reader.readOptional())
-        let (keys, watched) = (try reader.readList(), try [WatchedKey](from: &reader))
+        let version = try reader.read(UInt8.self)
+        let user = try reader.readOptional()
+        let keys = try reader.readList()
+        let watched = try [WatchedKey](from: &reader)
         let requests = try reader.readList { (reader) throws(CodingError) in try reader.readList() }
         guard !requests.contains(where: \.isEmpty) else { throw .malformed("a request without a name") }
         self.init(

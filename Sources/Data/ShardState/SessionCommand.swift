@@ -105,8 +105,10 @@ extension SessionCommand: ByteForm {
         let kind = try reader.read(UInt8.self)
         guard let hasTime = Self.hasTimeByKind[Int(kind)] else { throw .unknownKind(kind) }
         var key = try reader.read(raw: Int(try reader.readBigEndian(UInt16.self)))
-        let (session, sequence) = (SessionID(rawValue: try reader.read()), try reader.read(UInt64.self))
-        let (answeredBelow, previous) = (try reader.read(UInt64.self), try reader.read(UInt64.self))
+        let session = SessionID(rawValue: try reader.read())
+        let sequence = try reader.read(UInt64.self)
+        let answeredBelow = try reader.read(UInt64.self)
+        let previous = try reader.read(UInt64.self)
         if version == Self.longKeyVersion {
             guard key.isEmpty else { throw .malformed("a long key") }
             key = try reader.readCounted()

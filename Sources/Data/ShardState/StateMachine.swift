@@ -21,7 +21,8 @@ package struct StateMachine: Hashable, Sendable {
         absentKeys: AbsentKeys = AbsentKeys(), deferred: DeferredCommands = DeferredCommands(),
         valueBytesMax: Int = StateMachine.valueBytesMax
     ) {
-        (self.sessions, self.deferred) = (sessions, deferred)
+        self.sessions = sessions
+        self.deferred = deferred
         interpreter = Interpreter(libraries: libraries, transfers: transfers, absentKeys: absentKeys, valueBytesMax: valueBytesMax)
         interpreter.wasClockReset = deferred.clockOffset != .zero
     }
@@ -155,7 +156,8 @@ package struct StateMachine: Hashable, Sendable {
                 session: .none, sequence: 0, answeredBelow: 0, mutation: .removeExpired(keys: keys), time: command.time,
                 workMax: command.workMax)
         }
-        let (used, limit) = (keys.filter(deferred.use), command.workMax.map { WorkLimit(Int($0)) })
+        let used = keys.filter(deferred.use)
+        let limit = command.workMax.map { WorkLimit(Int($0)) }
         guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
         let outcome: Outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
         // The leader counts the entries that are not answered `done`.
@@ -193,7 +195,8 @@ package struct StateMachine: Hashable, Sendable {
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         let workMax: Int = max(Int(workMax), 1)
-        var (kept, room) = ([DeferredOutcomes.Kept](), 0)
+        var kept = [DeferredOutcomes.Kept]()
+        var room = 0
         var interpreter = interpreter
         func finish(_ next: DeferredCommand, with outcome: Outcome) throws -> Bool {
             try report(.finished(next.command.id, outcome), &rows)
@@ -216,7 +219,8 @@ package struct StateMachine: Hashable, Sendable {
             var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), room: workMax)
             let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
             // One long command is enough for a step.
-            (next.progress, room) = (run.progress, outcome == nil ? 0 : room - max(workMax - run.room, 1))
+            next.progress = run.progress
+            room = outcome == nil ? 0 : room - max(workMax - run.room, 1)
             guard let outcome else { return false }
             return try outcome == .failed(.deferred) || finish(next, with: outcome)
         }

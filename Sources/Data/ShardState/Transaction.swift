@@ -23,7 +23,9 @@ package struct Transaction: Hashable, Sendable {
     package static let readBytesMax = 256 << 20
 
     /// Nil unless these are a script's effects of feature level 3.
-    package var preconditions: Preconditions? { if case .query(.preconditions(let preconditions))? = commands.first { preconditions } else { nil } }
+    package var preconditions: Preconditions? {
+        if case .query(.preconditions(let preconditions))? = commands.first { preconditions } else { nil }
+    }
 
     package func with(preconditions: Preconditions) -> Transaction {
         Transaction(conditions: conditions, expected: expected, commands: [.query(.preconditions(preconditions))] + commands, reply: reply)
@@ -146,7 +148,9 @@ extension Transaction {
     init(from reader: inout ByteReader) throws(CodingError) {
         let conditions = try [WatchedKey](from: &reader)
         let expected = try reader.readList { (reader) throws(CodingError) in
-            let (key, content, expiresAt) = (try reader.readCounted(), try reader.readOptional(), try reader.read(UInt64.self))
+            let key = try reader.readCounted()
+            let content = try reader.readOptional()
+            let expiresAt = try reader.read(UInt64.self)
             return ExpectedRow(key: key, content: content, expiresAt: expiresAt == 0 ? nil : expiresAt)
         }
         let reply = try reader.readOptional()
@@ -154,7 +158,8 @@ extension Transaction {
     }
 
     private static func part(from reader: inout ByteReader) throws(CodingError) -> Command {
-        let (kind, bytes) = (try reader.read(UInt8.self), try reader.readCounted())
+        let kind = try reader.read(UInt8.self)
+        let bytes = try reader.readCounted()
         guard kind == 0 else { return .mutation(.write(try Mutation.write(kind: kind, firstKey: bytes, restFrom: &reader))) }
         // The check precedes decoding, since deeply nested transactions would overflow the stack.
         guard !Query.hasTransaction(bytes) else { throw .malformed("a transaction in another one") }

@@ -11,7 +11,10 @@ final class Admission {
         var commandCount: Int = 0
 
         /// Negative work takes a command away.
-        mutating func add(_ change: Int) { (work, commandCount) = (work + change, commandCount + change.signum()) }
+        mutating func add(_ change: Int) {
+            work = work + change
+            commandCount = commandCount + change.signum()
+        }
     }
 
     /// One connection's part.

@@ -9,7 +9,9 @@ struct CommandName: Hashable, Sendable {
     /// Nil for more than 24 bytes: no command's name is that long. Also nil after a leading zero byte, which the integers would not show.
     init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count <= 24, bytes.first != 0 else { return nil }
-        var (high, middle, low) = (UInt64(0), UInt64(0), UInt64(0))
+        var high = UInt64(0)
+        var middle = UInt64(0)
+        var low = UInt64(0)
         for byte in bytes {
             high = high << 8 | middle >> 56
             middle = middle << 8 | low >> 56

@@ -41,7 +41,10 @@ final class CommandSpecification: Sendable {
 
     init(_ data: DataCommand) {
         (description, self.data, scriptRole) = (data.description, data, .data(data))
-        (handler, prepare, traits, subcommands) = (nil, nil, [], [])
+        handler = nil
+        prepare = nil
+        traits = []
+        subcommands = []
     }
 
     init(
@@ -52,8 +55,12 @@ final class CommandSpecification: Sendable {
     ) {
         description = CommandDescription(
             name, arity: arity, flags, keys: keys, group, categories: categories, tips: tips, since: since, complexity: complexity, summary)
-        (data, self.handler, self.prepare) = (nil, handler, prepare)
-        (self.traits, self.scriptRole, self.subcommands) = (traits, scriptRole, subcommands)
+        data = nil
+        self.handler = handler
+        self.prepare = prepare
+        self.traits = traits
+        self.scriptRole = scriptRole
+        self.subcommands = subcommands
     }
 
     /// A container also gets the subcommands that `Commands` defines for it.

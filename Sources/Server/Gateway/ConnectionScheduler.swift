@@ -13,7 +13,9 @@ final class ConnectionScheduler {
     private var waitingForMemory: [UInt64: ClientHandler] = [:]
 
     init(eventLoop: any EventLoop, clock: CommandClock, throttleTime: TimeAmount) {
-        (self.eventLoop, self.clock, self.throttleTime) = (eventLoop, clock, throttleTime)
+        self.eventLoop = eventLoop
+        self.clock = clock
+        self.throttleTime = throttleTime
     }
 
     var isBatchScheduled: Bool { !ready.isEmpty }

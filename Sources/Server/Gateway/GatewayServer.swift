@@ -35,7 +35,8 @@ package final class GatewayServer {
         eventLoop.preconditionInEventLoop()
         let gateways = gateway.members
         let log = NIOLoopBound(log, eventLoop: eventLoop)
-        let (address, encryption) = (address, encryption)
+        let address = address
+        let encryption = encryption
         let bootstrap = ServerBootstrap(group: eventLoop, childGroup: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -82,7 +83,8 @@ package final class GatewayServer {
     /// Listens at another address, and keeps the connections. After a failure it listens nowhere.
     package func move(to next: Address) -> EventLoopFuture<Void> {
         let closed = serverChannels.map { $0.close() }
-        (address, serverChannels) = (next, [])
+        address = next
+        serverChannels = []
         return EventLoopFuture.andAllComplete(closed, on: eventLoop).assumeIsolated().flatMap { self.start() }.nonisolated()
     }
 

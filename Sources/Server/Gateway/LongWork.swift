@@ -14,7 +14,8 @@ struct LongWork {
     /// Nil if the event loop has to do the work.
     init?(_ gateway: Gateway) {
         guard let worker: GatewayWorker = gateway.shared.worker, worker.hasRoom else { return nil }
-        (self.worker, self.gateway) = (worker, gateway)
+        self.worker = worker
+        self.gateway = gateway
     }
 
     /// Parses the request that `scanner` has found in `input`. Returns false if it is none for the parser.
@@ -27,9 +28,9 @@ struct LongWork {
         guard client.transaction == nil, let command: DataCommand = withArguments({ (try? CommandTable.command(of: $0))?.data }) else {
             return false
         }
-        let (parser, database, encodings): (CommandParser, Database, EncodingBounds) = (
-            gateway.parser, client.database, gateway.options.encodings
-        )
+        let parser: CommandParser = gateway.parser
+        let database: Database = client.database
+        let encodings: EncodingBounds = gateway.options.encodings
         let parse: @Sendable () -> ParsedRequest = {
             withArguments { arguments in
                 ParsedRequest { () throws(RequestError) in try parser.parse(command, arguments, in: database, encodings: encodings) }
@@ -40,7 +41,8 @@ struct LongWork {
     }
 
     func encode(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot, completion: @escaping (ByteBuffer) -> Void) {
-        let (form, version): (ReplyForm, ProtocolVersion) = (slot.form, slot.version)
+        let form: ReplyForm = slot.form
+        let version: ProtocolVersion = slot.version
         let encode: @Sendable () -> ByteBuffer = {
             var bytes: ByteBuffer = ByteBuffer()
             bytes.write(answer, in: form, as: version)

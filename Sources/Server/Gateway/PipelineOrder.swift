@@ -205,7 +205,8 @@ final class PipelineOrder {
                 "the script has needed another shard for the first time, with later commands behind it: nothing happened, send it again"
             return finish(.failed(.unavailable(text)), sequence, handler)
         }
-        (handler.order.needsOtherShard, handler.flow.kind) = ((procedure, sequence), .alone)
+        handler.order.needsOtherShard = (procedure, sequence)
+        handler.flow.kind = .alone
         handler.scheduleProcessing()
     }
 

@@ -35,7 +35,10 @@ final class ServerInfo {
         "# Server\r\nredis_version:\(Gateway.redisVersion)\r\nredis_mode:standalone\r\n\r\n# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
         + "\r\n# Replication\r\nrole:master\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n"
 
-    init(version: String, startedAt: NIODeadline) { (self.version, self.startedAt) = (version, startedAt) }
+    init(version: String, startedAt: NIODeadline) {
+        self.version = version
+        self.startedAt = startedAt
+    }
 
     /// `sections` in lower case. None means all but the totals of each command.
     func text(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
@@ -82,7 +85,8 @@ final class ServerInfo {
         let errors: Sections = [("Stats", [("total_error_replies", String(totals.errorCount))]), ("Errorstats", totals.errorFields)]
         var all = (ownSections(loops, gateway) + errors + ofService).filter { isWanted($0.section, isUsual: isUsual) }
         if isWanted("Commandstats", isUsual: isWhole) { all.append(("Commandstats", totals.fields)) }
-        var (text, written) = ("", Set<String>())
+        var text = ""
+        var written = Set<String>()
         for (section, _) in all where written.insert(section).inserted {
             text += "\(text.isEmpty ? "" : "\r\n")# \(section)\r\n"
             for (name, value) in all.lazy.filter({ $0.section == section }).flatMap(\.fields) {
@@ -93,7 +97,8 @@ final class ServerInfo {
     }
 
     private func ownSections(_ loops: [LoopNumbers], _ gateway: Gateway) -> Sections {
-        let (shared, memory) = (gateway.shared, gateway.shared.memory)
+        let shared = gateway.shared
+        let memory = gateway.shared.memory
         let uptime = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
         let blocked = loops.flatMap(\.blocked)
         let counters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }

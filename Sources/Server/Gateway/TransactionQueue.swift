@@ -45,7 +45,8 @@ struct TransactionQueue {
                     client.transaction?.append(CopiedArguments(arguments), keys: [])
                 }
             }
-            let (byteCount, bound) = (client.transaction?.byteCount ?? 0, gateway.limits.commandBytesMax)
+            let byteCount = client.transaction?.byteCount ?? 0
+            let bound = gateway.limits.commandBytesMax
             guard byteCount <= bound else {
                 throw RequestError("ERR a transaction of \(byteCount) bytes is over the limit of \(bound): split it")
             }

@@ -21,7 +21,8 @@ final class ArrivingShard: CommandExecutor {
         func makeRoute(isLocal: Bool) -> KeyRoute {
             KeyRoute(name: lineage[0], firstKey: firstKey, isLocal: isLocal, timeMax: timeMax, clock: clock, holders: holders)
         }
-        (own, self.lineage) = (holders[0], lineage)
+        own = holders[0]
+        self.lineage = lineage
         route = makeRoute(isLocal: false)
         localRoute = makeRoute(isLocal: true)
         for other in earlier { route.follow(other.route) }

@@ -47,7 +47,11 @@ struct ChangeSubscription {
         askedAt = now
         if let node, now - receivedAt <= Self.timeout { return (node, false) }
         let next = peers[node.flatMap(peers.firstIndex).map { ($0 + 1) % peers.count } ?? 0]
-        defer { (node, receivedAt, number) = (next, now, nil) }
+        defer {
+            node = next
+            receivedAt = now
+            number = nil
+        }
         if number != nil { caches?.extend(from: now) }
         return (next, number != nil)
     }

@@ -27,7 +27,8 @@ struct FanOutWait {
 
     /// `shards` are by ordinal.
     func execute(at shards: [any CommandExecutor], clock: RouterClock, completion: @escaping (ServiceReply) -> Void) {
-        var (answerCount, isOver): (Int, Bool) = (0, false)
+        var answerCount: Int = 0
+        var isOver: Bool = false
         for part in parts where !isOver || part.wait == nil {
             shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
                 guard !isOver else { return }

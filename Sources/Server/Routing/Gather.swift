@@ -3,7 +3,8 @@ import Replica
 /// Sends `count` requests, and passes their replies on in order once the last one has come.
 func gather(_ count: Int, send: (Int, @escaping (ServiceReply) -> Void) -> Void, then: @escaping ([ServiceReply]) -> Void) {
     guard count > 0 else { return then([]) }
-    var (replies, missing) = ([ServiceReply?](repeating: nil, count: count), count)
+    var replies = [ServiceReply?](repeating: nil, count: count)
+    var missing = count
     for index in 0..<count {
         send(index) { reply in
             guard replies[index] == nil else { return }

@@ -10,7 +10,10 @@ struct LibraryCopy {
     let source: any CommandExecutor
     let target: any CommandExecutor
 
-    init(from source: any CommandExecutor, to target: any CommandExecutor) { (self.source, self.target) = (source, target) }
+    init(from source: any CommandExecutor, to target: any CommandExecutor) {
+        self.source = source
+        self.target = target
+    }
 
     /// Removes one difference. An entry might not hold all libraries.
     func step(completion: @escaping (AdministrationReply) -> Void) {

@@ -148,7 +148,8 @@ package final class Router: CommandService {
     }
 
     package func placement(of keys: [Key]) -> KeyPlacement {
-        var (first, placement): (Int?, KeyPlacement) = (nil, .oneShard)
+        var first: Int? = nil
+        var placement: KeyPlacement = .oneShard
         for key in keys {
             guard let lane = lane(of: key) else { return .unowned(noShard(key)) }
             if lane != first ?? lane { placement = .severalShards }
@@ -272,7 +273,8 @@ package final class Router: CommandService {
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, _ connection: ConnectionID,
         completion: @escaping (ServiceReply) -> Void
     ) {
-        let (cluster, executors): (ClusterDescription, [any CommandExecutor]) = (cluster, lanes)
+        let cluster: ClusterDescription = cluster
+        let executors: [any CommandExecutor] = lanes
         if let wait = FanOutWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
         let split: () -> FanOutCommand? = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
         // `WATCH` need not begin for all keys at once. After `READONLY` each shard stands by itself.
@@ -321,7 +323,8 @@ package final class Router: CommandService {
 
     /// A shard refuses a script that uses any key which has moved. Another attempt helps only if the keys that the script names are among them.
     private func run(_ procedure: Procedure, at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        let (executor, named) = (lanes[ordinal], procedure.keys)
+        let executor = lanes[ordinal]
+        let named = procedure.keys
         executor.execute(.mutation(.procedure(procedure)), isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
             guard reply == .keysElsewhere else { return completion(reply) }

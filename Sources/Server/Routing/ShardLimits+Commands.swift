@@ -13,10 +13,14 @@ extension ShardLimits {
             // A split has to copy it in an entry of this form.
             let copy = Mutation.transfer(.libraries(attempt: .max, change))
             let entry = SessionCommand(session: .none, sequence: .max, answeredBelow: .max, previous: .max, mutation: copy, time: .max)
-            (byteCount, noun) = (entry.bytes.count, "write")
+            byteCount = entry.bytes.count
+            noun = "write"
         case .mutation(let mutation):
-            (byteCount, noun) = (SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes.count, "write")
-        case .query(let query): (byteCount, noun) = (query.bytes.count, "read")
+            byteCount = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes.count
+            noun = "write"
+        case .query(let query):
+            byteCount = query.bytes.count
+            noun = "read"
         }
         guard !admits(encodedByteCount: byteCount) else { return nil }
         return .tooLarge("an encoded \(noun) of \(byteCount) bytes is over the limit of \(encodedBytesMax): nothing happened, split it")

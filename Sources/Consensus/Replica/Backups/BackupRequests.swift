@@ -21,7 +21,9 @@ final class BackupRequests {
     private var lastToken: UInt64 = 0
 
     init(shard: String, _ replica: Replica, _ snapshots: SnapshotExchange) {
-        (self.shard, self.replica, self.snapshots) = (shard, replica, snapshots)
+        self.shard = shard
+        self.replica = replica
+        self.snapshots = snapshots
     }
 
     /// Slots from which a backup will need the log.

@@ -40,7 +40,8 @@ extension LogPage: ByteForm {
     }
 
     private static func entry(from reader: inout ByteReader) throws(CodingError) -> SlottedEntry {
-        let (slot, stamp): (UInt64, UInt64) = (try reader.read(), try reader.read())
+        let slot: UInt64 = try reader.read()
+        let stamp: UInt64 = try reader.read()
         guard slot < Int64.max, let content = Entry.Content(kind: try reader.read(), payload: try reader.readCounted()) else {
             throw .malformed("an entry of the log")
         }

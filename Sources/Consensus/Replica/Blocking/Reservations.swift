@@ -10,7 +10,11 @@ struct Reservations {
         let until: Instant
         var isOver: Bool = false
 
-        init(key: Key, client: Waiter.Client, until: Instant) { (self.key, self.client, self.until) = (key, client, until) }
+        init(key: Key, client: Waiter.Client, until: Instant) {
+            self.key = key
+            self.client = client
+            self.until = until
+        }
     }
 
     /// A woken client that does not take its element within this time counts as disconnected.

@@ -24,7 +24,10 @@ final class TypeChecks {
     private var failed: Deque<Waiter> = []
     private var retryAt: Instant = .distantFuture
 
-    init(_ replica: Replica, onWrongType: @escaping (Waiter) -> Void) { (self.replica, self.onWrongType) = (replica, onWrongType) }
+    init(_ replica: Replica, onWrongType: @escaping (Waiter) -> Void) {
+        self.replica = replica
+        self.onWrongType = onWrongType
+    }
 
     func add(_ waiter: Waiter) {
         ready.append((waiter, .exact))

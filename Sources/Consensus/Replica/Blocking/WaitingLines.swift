@@ -21,7 +21,9 @@ final class Waiter {
     var isNew: Bool
 
     init(_ id: QueryID, _ command: AwaitElements, until: Instant) {
-        (self.id, self.until, isNew) = (id, until, !command.hasWaited)
+        self.id = id
+        self.until = until
+        isNew = !command.hasWaited
         client = Client(node: id.node, arrival: command.arrival)
         questions = command.keys.indices.map { index in
             var awaited = command.awaited
@@ -93,7 +95,8 @@ struct WaitingLines {
 
     /// The index of the first waiter that has arrived later.
     private static func end(of arrival: Int64, in waiters: Deque<Waiter>) -> Int {
-        var (low, high) = (0, waiters.count)
+        var low = 0
+        var high = waiters.count
         while low < high {
             let middle = (low + high) / 2
             if waiters[middle].client.arrival <= arrival { low = middle + 1 } else { high = middle }

@@ -60,7 +60,9 @@ final class LogTail {
     private var log: Log
 
     init(_ memory: Memory, over rows: any ReadableRows, stepsMax: Int) {
-        (log, table, self.stepsMax) = (memory.log, StagedTable(memory.table, over: rows), stepsMax)
+        log = memory.log
+        table = StagedTable(memory.table, over: rows)
+        self.stepsMax = stepsMax
     }
 
     var memory: Memory { Memory(log: log, table: table.memory) }
@@ -134,7 +136,8 @@ final class LogTail {
 
     private func restart() {
         table.forgetAll()
-        (log.byKey, log.restartedAt) = ([:], log.firstIndex)
+        log.byKey = [:]
+        log.restartedAt = log.firstIndex
         for offset in log.entries.indices {
             log.entries[offset].isStaged = false
             for key in log.entries[offset].keys { log.byKey[key, default: KeyEntries()].unstaged.append(log.firstIndex + offset) }
@@ -169,8 +172,12 @@ final class LogTail {
             }
         }
         // The table will soon do the same work, so the script is not charged for it.
-        let (time, stepsLeft) = (table.time, table.stepsLeft)
-        defer { (table.time, table.stepsLeft) = (time, stepsLeft) }
+        let time = table.time
+        let stepsLeft = table.stepsLeft
+        defer {
+            table.time = time
+            table.stepsLeft = stepsLeft
+        }
         do {
             guard !indexes.contains(where: { log.entries[$0 - log.firstIndex].isTooLarge }) else { throw NeedsOwnThread() }
             for index in indexes.sorted() { try stage(entryAt: index - log.firstIndex, &machine) }
@@ -194,7 +201,8 @@ final class LogTail {
 
     private func stage(entryAt offset: Int, _ machine: inout StateMachine) throws {
         var rows = table
-        (rows.time, rows.stepsLeft) = (max(machine.clockOffset.shardTime(of: log.entries[offset].time), table.base.time), stepsMax)
+        rows.time = max(machine.clockOffset.shardTime(of: log.entries[offset].time), table.base.time)
+        rows.stepsLeft = stepsMax
         defer { log.entries[offset].isTooLarge = rows.stepsLeft < 0 }
         _ = try machine.perform(log.entries[offset].command, slot: 0, on: &rows)
     }

@@ -81,8 +81,12 @@ package struct ProcedureResult: Sendable {
         transaction: Transaction, found: [KeyRow] = [], written: [KeyRow], changes: StagedChanges? = nil, deletesAll: Bool,
         isStopped: Bool = false
     ) {
-        (effects, self.found, self.written, self.changes) = (transaction, found, written, changes)
-        (self.deletesAll, self.isStopped) = (deletesAll, isStopped)
+        effects = transaction
+        self.found = found
+        self.written = written
+        self.changes = changes
+        self.deletesAll = deletesAll
+        self.isStopped = isStopped
     }
 
     /// What the log gets. It holds the reply. It takes a hash of each long value, which a procedure without an entry is spared.

@@ -56,7 +56,8 @@ final class Procedures {
     /// With `isHeld`, the node has to send the procedure again.
     func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
         guard let command = try? SessionCommand(bytes: bytes), case .procedure(var procedure) = command.mutation else { return }
-        let (session, sequence) = (command.session, command.sequence)
+        let session = command.session
+        let sequence = command.sequence
         if sequence > highest[session] ?? 0 { highest[session] = sequence } else if procedure.isFirstAttempt { return }
         if !procedure.isFirstAttempt {
             retriedUpTo[session] = max(sequence, retriedUpTo[session] ?? 0)

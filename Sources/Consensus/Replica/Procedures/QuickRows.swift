@@ -26,7 +26,9 @@ package final class QuickRows {
     /// With `showsOnlyApplied` the unapplied commands are ignored.
     init(_ tail: LogTail, _ machine: StateMachine, at time: UInt64, showsOnlyApplied: Bool, stepsMax: Int) {
         (self.tail, self.machine, self.time, preconditions) = (tail, machine, time, Preconditions(time: time))
-        (tail.table.time, tail.table.stepsLeft, tail.table.showsOnlyBase) = (time, stepsMax, showsOnlyApplied)
+        tail.table.time = time
+        tail.table.stepsLeft = stepsMax
+        tail.table.showsOnlyBase = showsOnlyApplied
     }
 
     /// Over rows that no unapplied command concerns.

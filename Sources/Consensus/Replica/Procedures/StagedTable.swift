@@ -29,7 +29,10 @@ final class StagedTable: Rows {
     private static let elementSteps: Int = 30
     private static let bytesOfStep: Int = 32
 
-    init(_ memory: Memory, over base: any ReadableRows) { (self.memory, self.base) = (memory, base) }
+    init(_ memory: Memory, over base: any ReadableRows) {
+        self.memory = memory
+        self.base = base
+    }
 
     var nextCollection: UInt64 { memory.nextCollection }
 
@@ -40,7 +43,10 @@ final class StagedTable: Rows {
         if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }
     }
 
-    func forgetAll() { (memory.rows, memory.elements) = ([:], [:]) }
+    func forgetAll() {
+        memory.rows = [:]
+        memory.elements = [:]
+    }
 
     func charge(_ steps: Int) throws(NeedsOwnThread) {
         stepsLeft -= min(steps, stepsLeft + 1)

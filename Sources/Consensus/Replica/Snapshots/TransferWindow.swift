@@ -26,7 +26,9 @@ package struct TransferWindow: Hashable {
             if rate > bytesPerSecond * 1.25 { pieces = min(pieces * 2, most) }
             bytesPerSecond = rate
         }
-        (start, startedAt, end) = (upTo, now, max(asked, upTo + 1))
+        start = upTo
+        startedAt = now
+        end = max(asked, upTo + 1)
     }
 
     /// Something was lost, so the window shrinks. A peer of the first release drops requests beyond a few pieces.

@@ -42,7 +42,8 @@ struct CopiedCollections {
 
     /// The receiver has the elements of the key's collection below `next`.
     mutating func add(_ collection: Collection, key: [UInt8], next: [UInt8]) {
-        let (id, count) = (collection.id, Self.size(of: collection))
+        let id = collection.id
+        let count = Self.size(of: collection)
         // The collection has been renamed.
         if let former = progress[id] { ids[former.key] = nil }
         progress[id] = Progress(key: key, next: next, size: count, firstLeft: count, left: count)
@@ -55,7 +56,10 @@ struct CopiedCollections {
     /// belong to another key by now.
     mutating func confirm(_ key: [UInt8], has id: UInt64?) -> Bool {
         guard let known = ids[key] else { return false }
-        if known != id { (ids[key], progress[known]) = (nil, nil) }
+        if known != id {
+            ids[key] = nil
+            progress[known] = nil
+        }
         return known == id
     }
 
@@ -73,7 +77,9 @@ struct CopiedCollections {
 
     /// The next unfinished collections, with `elementCount` elements in all. Small ones share a step, since each step costs a round trip.
     func nextUnfinished(elementCount: Int) -> [Unfinished] {
-        var (found, ids, room) = ([Unfinished](), Set<UInt64>(), elementCount)
+        var found = [Unfinished]()
+        var ids = Set<UInt64>()
+        var room = elementCount
         for id in unfinished {
             guard room > 0 else { break }
             guard let copied = progress[id], let next = copied.next, copied.firstLeft > 0, ids.insert(id).inserted else { continue }
@@ -113,7 +119,8 @@ struct CopiedCollections {
     /// Forgets a collection that has many more changes than elements, as a queue soon has. Returns its key, which has to be copied again from the start.
     mutating func dropIfOutdated(_ id: UInt64, slack: Int) -> [UInt8]? {
         guard let copied = progress[id], copied.changedCount > 2 * copied.size + slack else { return nil }
-        (ids[copied.key], progress[id]) = (nil, nil)
+        ids[copied.key] = nil
+        progress[id] = nil
         changed.removeAll { $0.collection == id }
         return copied.key
     }

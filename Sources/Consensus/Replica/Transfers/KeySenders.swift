@@ -32,7 +32,9 @@ final class KeySenders {
         }
         senders =
             settings.receivers.map { makeSender($0, isMerge: false) } + (settings.target.map { [makeSender($0, isMerge: true)] } ?? [])
-        (self.host, self.timing, hasKeys) = (host, timing, settings.shard.source == nil)
+        self.host = host
+        self.timing = timing
+        hasKeys = settings.shard.source == nil
     }
 
     private static func access(to receiver: ShardID, merging shard: ShardID?, _ host: Host) -> TransferAccess {

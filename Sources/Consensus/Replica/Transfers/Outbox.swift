@@ -11,12 +11,14 @@ struct Outbox {
     mutating func append(_ row: TransferredRow) { rows.append(row) }
 
     mutating func append(_ changes: [TransferredRow.ChangedElement], of key: [UInt8], partBytesMax: Int) {
-        var (part, partBytes) = ([TransferredRow.ChangedElement](), 0)
+        var part = [TransferredRow.ChangedElement]()
+        var partBytes = 0
         for change in changes {
             let byteCount = change.subkey.count + (change.value?.count ?? 0)
             if partBytes + byteCount > partBytesMax, !part.isEmpty {
                 rows.append(.elements(key: key, part))
-                (part, partBytes) = ([], 0)
+                part = []
+                partBytes = 0
             }
             part.append(change)
             partBytes += byteCount
@@ -26,7 +28,8 @@ struct Outbox {
 
     /// The first rows that fit into `byteCount`, or a single larger one.
     mutating func take(byteCount: Int) -> [TransferredRow] {
-        var (taken, room) = ([TransferredRow](), byteCount)
+        var taken = [TransferredRow]()
+        var room = byteCount
         while let next = rows.first, taken.isEmpty || next.byteCount <= room {
             room -= next.byteCount
             taken.append(rows.removeFirst())

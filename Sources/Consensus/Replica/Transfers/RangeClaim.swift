@@ -29,7 +29,9 @@ final class RangeClaim {
         readTransfers: @escaping (@escaping (ServiceReply) -> Void) -> Void
     ) {
         (self.range, self.settings, isAwaited) = (range, settings, settings.shard.source != nil)
-        (self.replica, self.procedures, self.readTransfers) = (replica, procedures, readTransfers)
+        self.replica = replica
+        self.procedures = procedures
+        self.readTransfers = readTransfers
         use(settings)
     }
 
@@ -46,7 +48,10 @@ final class RangeClaim {
     func tick() {
         guard !isRecorded else { return }
         let leads = replica.status.level >= .v3 ? replica.status.leads : nil
-        if leads != ballot { (ballot, deadline) = (leads, leads == nil ? .distantFuture : replica.timing.now) }
+        if leads != ballot {
+            ballot = leads
+            deadline = leads == nil ? .distantFuture : replica.timing.now
+        }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture
         readTransfers { [weak self] reply in if let self, !isRecorded, ballot == leads { compare(reply.transfers) } }

@@ -37,7 +37,11 @@ struct StepSize {
 
     /// `rows` is empty for a write that copies nothing.
     mutating func sent(_ rows: [TransferredRow], in time: TimeSpan, clientsWait: Bool) {
-        if rows.isEmpty, needsProbe { (quickest, lastProbe, slowCount) = (lastProbe ?? quickest, time, slowCount + 1) }
+        if rows.isEmpty, needsProbe {
+            quickest = lastProbe ?? quickest
+            lastProbe = time
+            slowCount = slowCount + 1
+        }
         let base = min(quickest ?? time, time)
         quickest = base
         if !rows.isEmpty { (slowCount, lastProbe) = time < base + Self.spacing ? (0, nil) : (slowCount + 1, lastProbe) }
@@ -50,13 +54,19 @@ struct StepSize {
         if isFullOfElements { times = times.suffix(Self.sampleCount - 1) + [time] }
         let isCheap: Bool = times.count == Self.sampleCount && times.contains { $0 < base + Self.spacing / 2 }
         if time > base + timeMax {
-            (factor, times) = (max(factor / 2, 1), [])
+            factor = max(factor / 2, 1)
+            times = []
         } else if clientsWait || isSmallForDistance || isCheap, time < base + timeMax / 2, isFull {
-            (factor, times) = (min(2 * factor, Self.factorMax), [])
+            factor = min(2 * factor, Self.factorMax)
+            times = []
         }
     }
 
-    mutating func reset() { (factor, times, slowCount) = (1, [], 0) }
+    mutating func reset() {
+        factor = 1
+        times = []
+        slowCount = 0
+    }
 }
 
 /// How many keys or elements one step of a split reads, so that they take about `bytesAtOnce`.

@@ -21,7 +21,11 @@ package struct TransferAccess {
         read: @escaping (Query, @escaping Completion) -> Void, receiver: @escaping (Command, @escaping Completion) -> Void,
         time: @escaping () -> UInt64 = { 0 }, hasLocks: @escaping (KeyBounds) -> Bool
     ) {
-        (self.mergedShard, own, self.read, self.receiver, self.time) = (mergedShard, write, read, receiver, time)
+        self.mergedShard = mergedShard
+        own = write
+        self.read = read
+        self.receiver = receiver
+        self.time = time
         self.hasLocks = hasLocks
     }
 

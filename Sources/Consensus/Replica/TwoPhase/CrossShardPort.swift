@@ -45,5 +45,8 @@ package struct CrossShardResult: Sendable {
     /// Each concerns one key, or is a flush.
     package let writes: [AnyWrite]
 
-    package init(outcome: Outcome, writes: [AnyWrite]) { (self.outcome, self.writes) = (outcome, writes) }
+    package init(outcome: Outcome, writes: [AnyWrite]) {
+        self.outcome = outcome
+        self.writes = writes
+    }
 }

@@ -13,7 +13,9 @@ final class KeyListReads {
     private var changeCount: Int = 0
 
     init(_ recovery: TransactionRecovery, read: @escaping (Query, QueryID) -> Void, deliver: @escaping (ReplicaAnswer) -> Void) {
-        (self.recovery, self.read, self.deliver) = (recovery, read, deliver)
+        self.recovery = recovery
+        self.read = read
+        self.deliver = deliver
     }
 
     /// The table may not have applied all that is chosen yet. So the first answer counts only if no part has changed, and none is undecided.

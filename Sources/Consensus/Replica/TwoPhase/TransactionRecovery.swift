@@ -134,7 +134,8 @@ final class TransactionRecovery {
     private func round(
         _ command: TwoPhaseCommand, for open: OpenTransaction, at shards: [String], then: @escaping ([String: Outcome]) -> Void
     ) {
-        var (outcomes, missingCount): ([String: Outcome], Int) = ([:], shards.count)
+        var outcomes: [String: Outcome] = [:]
+        var missingCount: Int = shards.count
         let finish: () -> Void = { [weak self] in
             guard let self else { return }
             if parts[open.id]?.dueAt == .distantFuture { parts[open.id]?.dueAt = timing.now + Self.retryDelay }

@@ -10,14 +10,18 @@ struct CommandRun {
     private(set) var room: Int
 
     init(_ command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, room: Int) {
-        (self.command, self.slot, self.progress, self.room) = (command, slot, progress, room)
+        self.command = command
+        self.slot = slot
+        self.progress = progress
+        self.room = room
     }
 
     /// Nil if the command needs more steps. `step` is the slot of the present entry.
     mutating func proceed<Base: Rows>(
         at step: UInt64, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
-        let (now, isFirst) = (rows.time, exchange(&progress.lastStep, with: step) == 0)
+        let now = rows.time
+        let isFirst = exchange(&progress.lastStep, with: step) == 0
         defer { rows.advance(to: now) }
         rows.setTime(to: progress.time)
         if isFirst, let outcome = try performIfShort(&interpreter, on: &rows, report: report) {
@@ -82,11 +86,14 @@ struct CommandRun {
             guard room > 0 else { return nil }
             let outcome: Outcome?
             switch part {
-            case .query(let query): (outcome, room) = (try interpreter.answer(query, from: rows, at: rows.time), room - Work.lookUp)
+            case .query(let query):
+                outcome = try interpreter.answer(query, from: rows, at: rows.time)
+                room = room - Work.lookUp
             case .mutation(.write(let write)):
                 // In steps such a pop may take other elements than its script has seen.
                 if write.mayAnswerManyElements {
-                    (outcome, room) = (try interpreter.perform(write, slot: slot, on: &rows), room - 16 * Work.write)
+                    outcome = try interpreter.perform(write, slot: slot, on: &rows)
+                    room = room - 16 * Work.write
                     try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
                 } else {
                     outcome = try proceed(write, &interpreter, on: &rows)
@@ -96,7 +103,8 @@ struct CommandRun {
             }
             guard let outcome else { return nil }
             if transaction.reply == nil { progress.outcomes.append(outcome) }
-            (progress.doneCount, progress.write) = (progress.doneCount + 1, WriteProgress(room: 0))
+            progress.doneCount = progress.doneCount + 1
+            progress.write = WriteProgress(room: 0)
         }
         return transaction.reply.map { .value($0) } ?? .transaction(progress.outcomes)
     }

@@ -12,7 +12,9 @@ struct DeferredCommand: Sendable {
     var progress: CommandProgress
 
     init(_ command: SessionCommand, slot: UInt64, _ progress: CommandProgress, footprint: Footprint? = nil, checksum: UInt64? = nil) {
-        (self.command, self.slot, self.progress) = (command, slot, progress)
+        self.command = command
+        self.slot = slot
+        self.progress = progress
         self.footprint = footprint ?? Footprint(.mutation(command.mutation))
         self.checksum = checksum ?? Checksum.of(command.bytes)
         if let flushed = flushedRows { self.footprint = Footprint(deletingRowsOf: flushed.database) }
@@ -76,8 +78,11 @@ extension CommandProgress: ByteForm {
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
-        (lastStep, time, doneCount) = (try reader.readBigEndian(), try reader.read(), Int(clamping: try reader.readVarint()))
-        (outcomes, write) = (try reader.readList(Outcome.init(from:)), try WriteProgress(from: &reader))
+        lastStep = try reader.readBigEndian()
+        time = try reader.read()
+        doneCount = Int(clamping: try reader.readVarint())
+        outcomes = try reader.readList(Outcome.init(from:))
+        write = try WriteProgress(from: &reader)
     }
 }
 
@@ -86,7 +91,10 @@ package struct CommandID: Hashable, Comparable, Sendable {
     package let session: SessionID
     package let sequence: UInt64
 
-    package init(session: SessionID, sequence: UInt64) { (self.session, self.sequence) = (session, sequence) }
+    package init(session: SessionID, sequence: UInt64) {
+        self.session = session
+        self.sequence = sequence
+    }
 
     package static func < (left: CommandID, right: CommandID) -> Bool { (left.session, left.sequence) < (right.session, right.sequence) }
 }

@@ -255,7 +255,8 @@ package struct DeferredCommands: Sendable {
 
     /// What differs from the records with the checksums `written`, ascending by id. Those become the present ones.
     package func takeChanges(since written: inout [UInt64: UInt64]) -> [Record] {
-        var (gone, changed) = (exchange(&written, with: [:]), [Record]())
+        var gone = exchange(&written, with: [:])
+        var changed = [Record]()
         forEachRecord { id, checksum, bytes in
             written[id] = checksum
             if gone.removeValue(forKey: id) != checksum { changed.append(Record(id: id, bytes: bytes())) }
@@ -270,7 +271,8 @@ package struct DeferredCommands: Sendable {
             switch Part(rawValue: id % 4) {
             case .command:
                 guard let progress = records[id + Part.progress.rawValue] else { throw .malformed("a deferred command without progress") }
-                let (command, checksum) = (try SessionCommand(bytes: bytes), Checksum.of(bytes))
+                let command = try SessionCommand(bytes: bytes)
+                let checksum = Checksum.of(bytes)
                 add(DeferredCommand(command, slot: id / 4, try CommandProgress(bytes: progress), checksum: checksum))
             case .progress: break
             case .outcome: kept.append(try DeferredOutcomes.Kept(slot: id / 4, bytes: bytes))

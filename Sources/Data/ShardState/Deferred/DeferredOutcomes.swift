@@ -30,7 +30,8 @@ struct DeferredOutcomes: Sendable {
         guard !more.isEmpty else { return }
         all += more.filter { $0.outcome.count <= Self.bytesMax }
         all.sort { ($0.stamp, $0.slot) < ($1.stamp, $1.slot) }
-        var (start, byteCount) = (0, all.reduce(0) { $0 + $1.outcome.count })
+        var start = 0
+        var byteCount = all.reduce(0) { $0 + $1.outcome.count }
         while all.count - start > Self.countMax || byteCount > Self.bytesMax {
             byteCount -= all[start].outcome.count
             start += 1

@@ -16,7 +16,10 @@ package struct Footprint: Hashable, Sendable {
         var read: UInt32 = 0
         var written: UInt32 = 0
 
-        mutating func formUnion(_ other: Databases) { (read, written) = (read | other.read, written | other.written) }
+        mutating func formUnion(_ other: Databases) {
+            read = read | other.read
+            written = written | other.written
+        }
     }
 
     private static let allDatabases: UInt32 = .max

@@ -117,7 +117,8 @@ extension KeyTransfer: ByteForm {
 
     package init(from reader: inout ByteReader) throws(CodingError) {
         guard let link = Link(number: Int64(clamping: try reader.readVarint()) - 1) else { throw .malformed("the number of a shard") }
-        let (keys, attempt) = (try KeyBounds(from: &reader), try reader.read(UInt64.self))
+        let keys = try KeyBounds(from: &reader)
+        let attempt = try reader.read(UInt64.self)
         guard let stage = Stage(rawValue: try reader.read()) else { throw .malformed("the stage of a transfer") }
         self.init(link, keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read())
         if case .mergeFrom = link { copy = try Copy(from: &reader) }
@@ -134,6 +135,7 @@ extension KeyTransfer.Copy: ByteForm {
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        (rowsBefore, sizes) = (try reader.readVarint(), try reader.readList { (item) throws(CodingError) in try item.readVarint() })
+        rowsBefore = try reader.readVarint()
+        sizes = try reader.readList { (item) throws(CodingError) in try item.readVarint() }
     }
 }

@@ -5,7 +5,8 @@ extension KeyTransfers {
     /// Applies `command` to the transfers and to `rows`. `StateMachine` applies a `.libraries` command of the current attempt itself, so
     /// only an outdated one arrives here.
     mutating func perform(_ command: TransferCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        let (link, step): (KeyTransfer.Link, TransferCommand) = (command.link, command.step)
+        let link: KeyTransfer.Link = command.link
+        let step: TransferCommand = command.step
         switch step {
         case .claim(let keys, let isAwaited):
             // A split empties the shard that awaits its keys, so a shard that has rows must not start to await any.
@@ -48,7 +49,8 @@ extension KeyTransfers {
         case .absentKeys(let attempt, _): return isCopying(attempt) ? .done : .failed(.transferOutdated)
         case .put(let attempt, let parts, let ignoresExpiry):
             guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
-            let (time, sizes): (UInt64, [UInt64]?) = (rows.time, link == .first ? nil : Self.sizes(of: rows))
+            let time: UInt64 = rows.time
+            let sizes: [UInt64]? = link == .first ? nil : Self.sizes(of: rows)
             if ignoresExpiry { rows.forgetTime() }
             defer { rows.advance(to: time) }
             for part in parts { guard try Self.put(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
@@ -84,7 +86,8 @@ extension KeyTransfers {
         let lowest: [UInt8]? = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
         guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
         var copy: KeyTransfer.Copy = KeyTransfer.Copy()
-        (copy.rowsBefore, copy.sizes) = (existing?.copy.rowsBefore ?? largestID, Array(repeating: 0, count: Database.count))
+        copy.rowsBefore = existing?.copy.rowsBefore ?? largestID
+        copy.sizes = Array(repeating: 0, count: Database.count)
         self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)
         return .integer(0)
     }
@@ -116,7 +119,8 @@ extension KeyTransfers {
             guard var collection = isNew ? Collection(kind: source.kind, id: rows.nextCollection) : try existing(key, rows) else {
                 return false
             }
-            (collection.count, collection.details) = (source.count, source.details)
+            collection.count = source.count
+            collection.details = source.details
             try rows.put(key, collection, expiry: expiresAt.map { .at($0) } ?? .never, slot: slot)
         case .elements(let key, let changes):
             guard var collection = try existing(key, rows) else { return false }

@@ -12,7 +12,9 @@ package struct ElementPage: Hashable, Sendable {
     let countMax: Int
 
     package init(collection: UInt64, range: ElementRange, countMax: Int) {
-        (self.collection, self.range, self.countMax) = (collection, range, countMax)
+        self.collection = collection
+        self.range = range
+        self.countMax = countMax
     }
 
     /// The first elements of the range, as `Query.elements` answers, and whether those are all.
@@ -21,7 +23,9 @@ package struct ElementPage: Hashable, Sendable {
     }
 
     func answer(from rows: some ReadableRows) throws -> Outcome {
-        var (found, rest, byteCount): ([Bytes], ElementRange, Int) = ([], range, 0)
+        var found: [Bytes] = []
+        var rest: ElementRange = range
+        var byteCount: Int = 0
         while true {
             let batch: [Element] = try rows.elements(in: rest, of: collection, limit: min(1 + found.count, Self.batchMax))
             guard let last = batch.last else { return .items([.values(found), .integer(1)]) }
@@ -47,7 +51,9 @@ extension ElementPage {
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
-        let (collection, count, flag): (UInt64, UInt16, UInt8) = (try reader.read(), try reader.read(), try reader.read())
+        let collection: UInt64 = try reader.read()
+        let count: UInt16 = try reader.read()
+        let flag: UInt8 = try reader.read()
         let ends: [Bytes] = try reader.readList()
         guard flag < 2, ends.count == 2 else { throw .malformed("a page of elements") }
         self.init(collection: collection, range: ElementRange(from: ends[0], to: ends[1], isReversed: flag == 1), countMax: Int(count))

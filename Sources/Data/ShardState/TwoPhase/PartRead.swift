@@ -46,7 +46,8 @@ package struct PartRead: Hashable, Sendable {
         let now: UInt64 = max(time, rows.time)
         if interpreter.wasClockReset, let since, since.time > now { return .failed(.conflict) }
         let moment: Outcome = .integers([Int64(bitPattern: now), Int64(bitPattern: rows.largestID)])
-        var (found, byteCount): ([Outcome], Int) = ([], 0)
+        var found: [Outcome] = []
+        var byteCount: Int = 0
         for key in keys where wantsRows {
             // The coordinator then asks for fewer keys.
             guard byteCount <= Outcome.transactionBytesMax else { return .failed(.answersTooLarge) }
@@ -81,7 +82,9 @@ package struct PartRead: Hashable, Sendable {
         guard try rows.state(of: key)?.kind != nil, let collection = try rows.collection(of: key),
             collection.count <= Self.smallCollection.elements
         else { return .done }
-        var (found, range, byteCount): ([Bytes], ElementRange, Int) = ([], .all, 0)
+        var found: [Bytes] = []
+        var range: ElementRange = .all
+        var byteCount: Int = 0
         while byteCount <= Self.smallCollection.bytes, found.count <= 6 * Self.smallCollection.elements {
             let page: [Element] = try rows.elements(in: range, of: collection.id, limit: 1 + found.count)
             guard let last = page.last else { return .values(found) }
@@ -110,7 +113,9 @@ package struct PartAnswer: Sendable {
         else { return nil }
         moment = PartRead.Moment(time: UInt64(bitPattern: numbers[0] ?? 0), largestID: UInt64(bitPattern: numbers[1] ?? 0))
         rows = items.compactMap { if case .items(let pair) = $0, pair.count == 2 { (pair[0], pair[1]) } else { nil } }
-        (self.stamps, outcomes, pages) = (stamps, Array(all[3..<end]), Array(all[end...]))
+        self.stamps = stamps
+        outcomes = Array(all[3..<end])
+        pages = Array(all[end...])
         guard rows.count == (read.wantsRows ? stamps.count : 0) else { return nil }
     }
 }
@@ -138,7 +143,9 @@ extension PartRead {
         guard flags < 16 else { throw .malformed("the flags of a coordinator's read") }
         if flags & 1 != 0 { holder = try TransactionID(from: &reader) }
         if flags & 4 != 0 { since = Moment(time: try reader.read(), largestID: try reader.read()) }
-        (wantsRows, keys, ranges) = (flags & 2 != 0, try reader.readList(), try reader.readList(KeyBounds.init(from:)))
+        wantsRows = flags & 2 != 0
+        keys = try reader.readList()
+        ranges = try reader.readList(KeyBounds.init(from:))
         if flags & 8 != 0 {
             pages = try reader.readList(ElementPage.init(from:))
             guard (1...2).contains(pages.count) else { throw .malformed("the number of pages") }

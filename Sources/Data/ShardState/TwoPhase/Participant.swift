@@ -11,7 +11,8 @@ struct Participant {
     let slot: UInt64
 
     func perform<Base: Rows>(
-        _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
+        _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter, on rows: inout Base,
+        report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         switch step {
         case .lock(let id, _, _): return try request(id, mayWait: true, &deferred, interpreter, rows)
@@ -30,7 +31,8 @@ struct Participant {
         _ id: TransactionID, mayWait: Bool, _ deferred: inout DeferredCommands, _ interpreter: Interpreter, _ rows: some Rows
     ) throws -> Outcome {
         // The commands that wait for its own locks go on waiting.
-        let (footprint, held): (Footprint, Footprint?) = (step.footprint, deferred.parts.unlock(id))
+        let footprint: Footprint = step.footprint
+        let held: Footprint? = deferred.parts.unlock(id)
         let needed: Footprint = held.map(footprint.subtracting) ?? footprint
         guard serves(interpreter), id.number > deferred.parts.floor, deferred.overlap(needed) else {
             return try acquire(footprint, in: &deferred.parts, interpreter, rows).outcome

@@ -7,7 +7,10 @@ package struct TransactionID: Hashable, Comparable, Sendable {
     /// The coordinator draws it when its process starts.
     package let coordinator: UInt64
 
-    package init(number: UInt64, coordinator: UInt64) { (self.number, self.coordinator) = (number, coordinator) }
+    package init(number: UInt64, coordinator: UInt64) {
+        self.number = number
+        self.coordinator = coordinator
+    }
 
     package static func < (left: TransactionID, right: TransactionID) -> Bool {
         (left.number, left.coordinator) < (right.number, right.coordinator)

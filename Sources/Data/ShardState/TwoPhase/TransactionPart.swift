@@ -61,6 +61,8 @@ extension TransactionPart: ByteForm {
         open = OpenTransaction(
             id: id, state: state, slot: try reader.read(), participants: try reader.readList(PreparedSlot.init(from:)),
             locks: try Footprint(from: &reader), milliseconds: try reader.read())
-        (effects, time, answerBytesMax) = (try Transaction(from: &reader), try reader.read(), try reader.read())
+        effects = try Transaction(from: &reader)
+        time = try reader.read()
+        answerBytesMax = try reader.read()
     }
 }

@@ -9,7 +9,10 @@ package struct TransactionParts: Sendable {
         fileprivate var states: [TransactionID: OpenTransaction.State]
         fileprivate var floor: UInt64
 
-        package init(_ parts: TransactionParts) { (states, floor) = (parts.byID.mapValues(\.open.state), parts.floor) }
+        package init(_ parts: TransactionParts) {
+            states = parts.byID.mapValues(\.open.state)
+            floor = parts.floor
+        }
     }
 
     /// What a table's file lacks.

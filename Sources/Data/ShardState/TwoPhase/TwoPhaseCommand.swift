@@ -76,7 +76,11 @@ package struct PrepareRequest: Hashable, Sendable {
     package let transaction: Transaction
 
     package init(id: TransactionID, participants: [String], mayWait: Bool, ranges: [KeyBounds] = [], transaction: Transaction) {
-        (self.id, self.participants, self.mayWait, self.ranges, self.transaction) = (id, participants, mayWait, ranges, transaction)
+        self.id = id
+        self.participants = participants
+        self.mayWait = mayWait
+        self.ranges = ranges
+        self.transaction = transaction
     }
 }
 
@@ -85,7 +89,10 @@ package struct PreparedSlot: Hashable, Sendable {
     package let shard: String
     package let slot: UInt64
 
-    package init(shard: String, slot: UInt64) { (self.shard, self.slot) = (shard, slot) }
+    package init(shard: String, slot: UInt64) {
+        self.shard = shard
+        self.slot = slot
+    }
 }
 
 /// The byte form. Each case has a kind of its own, and the identity's text as its first key, so that the ledger's views show both.
@@ -147,7 +154,8 @@ extension TwoPhaseCommand {
         switch kind {
         case .lock: self = .lock(try TransactionID(from: &reader), try Footprint(from: &reader), milliseconds: try reader.read())
         case .prepare:
-            let (transaction, id) = (try Transaction(from: &reader), try TransactionID(from: &reader))
+            let transaction = try Transaction(from: &reader)
+            let id = try TransactionID(from: &reader)
             let participants: [String] = try reader.readList { (item) throws(CodingError) in try item.readName() }
             self = .prepare(
                 PrepareRequest(

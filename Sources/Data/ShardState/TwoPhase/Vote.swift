@@ -42,7 +42,10 @@ package struct Votes: Hashable, Sendable {
     private var slots: [String: UInt64] = [:]
     private var isRefused: Bool = false
 
-    package init(on id: TransactionID, of participants: [String]) { (self.id, self.participants) = (id, participants) }
+    package init(on id: TransactionID, of participants: [String]) {
+        self.id = id
+        self.participants = participants
+    }
 
     /// A missing answer is no vote, however long it has been missing.
     package mutating func add(_ vote: Vote, of shard: String) {

@@ -49,12 +49,19 @@ struct ACLSelector: Hashable, Sendable {
 
     /// `rule` is a word of `ACL SETUSER`.
     mutating func apply(_ rule: String) throws(RuleProblem) {
-        let (word, rest) = (rule.lowercased(), String(rule.dropFirst()))
+        let word = rule.lowercased()
+        let rest = String(rule.dropFirst())
         switch (word, rule.first) {
-        case ("allcommands", _), ("+@all", _): (commands, commandRules) = (Self.allCommands, ["+@all"])
-        case ("nocommands", _), ("-@all", _): (commands, commandRules) = ([], ["-@all"])
+        case ("allcommands", _), ("+@all", _):
+            commands = Self.allCommands
+            commandRules = ["+@all"]
+        case ("nocommands", _), ("-@all", _):
+            commands = []
+            commandRules = ["-@all"]
         case ("allkeys", _): try allowKeys("*", .readWrite)
-        case ("resetkeys", _): (keys, allowsAllKeys) = ([], false)
+        case ("resetkeys", _):
+            keys = []
+            allowsAllKeys = false
         case ("allchannels", _), ("&*", _): channels = ["*"]
         case ("resetchannels", _): channels = []
         case ("alldbs", _): databases = nil
@@ -97,7 +104,8 @@ struct ACLSelector: Hashable, Sendable {
 
     private mutating func allowKeys(_ pattern: String, _ use: KeyUse.Access) throws(RuleProblem) {
         if pattern == "*", use == .readWrite {
-            (keys, allowsAllKeys) = ([.all], true)
+            keys = [.all]
+            allowsAllKeys = true
         } else if allowsAllKeys {
             throw RuleProblem("all keys are allowed already: begin with resetkeys")
         } else if let same = keys.firstIndex(where: { $0.text.utf8.elementsEqual(pattern.utf8) }) {

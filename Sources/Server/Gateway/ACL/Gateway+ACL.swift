@@ -121,7 +121,8 @@ extension Gateway {
         case .key, .database: counters.refusedKeys += 1
         case .channel: counters.refusedChannels += 1
         }
-        let (name, line) = (user ?? client?.user?.name ?? "default", client?.line(at: eventLoop.now) ?? "")
+        let name = user ?? client?.user?.name ?? "default"
+        let line = client?.line(at: eventLoop.now) ?? ""
         shared.aclLog.withLock { $0.add(reason, context, object, user: name, client: line, at: eventLoop.now) }
     }
 }

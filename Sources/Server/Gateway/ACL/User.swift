@@ -86,8 +86,12 @@ struct UserDefinition {
         switch rule.lowercased() {
         case "on": isOn = true
         case "off": isOn = false
-        case "nopass": (hasNoPassword, passwords) = (true, [])
-        case "resetpass": (hasNoPassword, passwords) = (false, [])
+        case "nopass":
+            hasNoPassword = true
+            passwords = []
+        case "resetpass":
+            hasNoPassword = false
+            passwords = []
         case "clearselectors": selectors = []
         case "reset": self = UserDefinition(name: name)
         // Redis asks by these whether it shall check what `RESTORE` gets. Here that is always checked.

@@ -28,7 +28,9 @@ struct KeyspaceEvents: Hashable {
     /// The messages about a change.
     func publications(_ change: KeyChange) -> [Publication] {
         change.events.filter { letters.contains($0.letter) }.flatMap { event -> [Publication] in
-            let (name, key, database) = (Array(event.name.utf8), Database.name(of: change.key), Database(of: change.key).number)
+            let name = Array(event.name.utf8)
+            let key = Database.name(of: change.key)
+            let database = Database(of: change.key).number
             var publications: [Publication] = []
             if letters.contains("K") {
                 publications.append(Publication(channel: Array("__keyspace@\(database)__:".utf8) + key, payload: name))

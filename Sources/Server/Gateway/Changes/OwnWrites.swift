@@ -15,7 +15,10 @@ struct OwnWrites {
 
     /// Call it before the write is sent. Beyond the limits, clients are told of their own changes too.
     mutating func add(_ mutation: Mutation, of key: Key, by client: UInt64) {
-        if writes.isEmpty || byteCount >= Self.bytesMax { (writes, byteCount) = ([:], 0) }
+        if writes.isEmpty || byteCount >= Self.bytesMax {
+            writes = [:]
+            byteCount = 0
+        }
         byteCount += mutation.byteCount + 128
         if writes[key]?.count ?? 0 < Self.writesOfKeyMax { writes[key, default: []].append((client, mutation)) }
     }

@@ -18,11 +18,16 @@ final class TrackedCommand {
     /// Make it before the command is sent, so that no change is missed.
     init(reading keys: [Key] = [], writing mutation: Mutation? = nil, _ client: ClientState, _ gateway: Gateway) {
         if gateway.reads(keys, client) { readKeys = keys }
-        if let mutation { (writtenKeys, flushes) = (Set(mutation.keys.all), mutation.isFlush) }
+        if let mutation {
+            writtenKeys = Set(mutation.keys.all)
+            flushes = mutation.isFlush
+        }
     }
 
     init(running procedure: Procedure, _ client: ClientState, _ gateway: Gateway) {
-        (scriptKeys, writtenKeys, scriptMark) = (procedure.keys, Set(procedure.keys), gateway.willRunScript(client))
+        scriptKeys = procedure.keys
+        writtenKeys = Set(procedure.keys)
+        scriptMark = gateway.willRunScript(client)
     }
 
     /// Keeps an invalidation until the reply, if the command may have caused it. Other keys must not stay in the cache for that long.

@@ -122,7 +122,8 @@ struct Tracking {
     }
 
     mutating func forgetKeys() {
-        (readers, ownWrites) = (KeyReaders(), OwnWrites())
+        readers = KeyReaders()
+        ownWrites = OwnWrites()
         recent.forget()
     }
 }

@@ -76,9 +76,11 @@ enum ConfigCommands {
         -> SharedGateway.Options
     {
         let current = Dictionary(parameters(of: gateway), uniquingKeysWith: { $1 })
-        var (options, names) = (options, Set<String>())
+        var options = options
+        var names = Set<String>()
         for index in stride(from: 2, to: arguments.count, by: 2) {
-            let (name, value) = (arguments.text(index).lowercased(), arguments.text(index + 1))
+            let name = arguments.text(index).lowercased()
+            let value = arguments.text(index + 1)
             guard let present = current[name] else {
                 throw RequestError("ERR Unknown option or number of arguments for CONFIG SET - '\(arguments.prefix(index))'")
             }

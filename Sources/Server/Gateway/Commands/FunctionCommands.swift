@@ -90,7 +90,8 @@ enum FunctionCommands {
 
     /// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
     private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
-        var (pattern, withCode) = ([UInt8]?.none, false)
+        var pattern = [UInt8]?.none
+        var withCode = false
         var index = 2
         while index < arguments.count {
             if arguments.isWord(index, "WITHCODE"), !withCode {

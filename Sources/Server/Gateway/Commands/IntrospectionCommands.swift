@@ -90,7 +90,12 @@ enum IntrospectionCommands {
 extension CommandSpecification {
     /// A row of `COMMAND`.
     fileprivate var information: Reply {
-        let (name, arity, flags, keys, categories, tips) = (self.name, self.arity, self.flags, self.keys, self.categories, self.tips)
+        let name = self.name
+        let arity = self.arity
+        let flags = self.flags
+        let keys = self.keys
+        let categories = self.categories
+        let tips = self.tips
         return .array([
             .text(name), .integer(Int64(arity)), .set(flags.map { .simple($0.rawValue) }),
             .integer(Int64(keys.first)), .integer(Int64(keys.last)), .integer(Int64(keys.step)),

@@ -54,7 +54,8 @@ enum PubSubCommands {
         -> CommandSpecification
     {
         @Sendable func publication(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> Publication {
-            let (byteCount, bound) = (arguments[1].count + arguments[2].count, gateway.limits.publishedBytesMax)
+            let byteCount = arguments[1].count + arguments[2].count
+            let bound = gateway.limits.publishedBytesMax
             guard byteCount <= bound else { throw RequestError("ERR a message of \(byteCount) bytes is over the limit of \(bound)") }
             return try Publication(request: arguments, isSharded: isSharded)
         }

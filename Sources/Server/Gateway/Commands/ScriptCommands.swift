@@ -109,7 +109,8 @@ enum ScriptCommands {
         words.reserveCapacity(arguments.count)
         words += call.keys
         words += call.arguments
-        let (byteCount, bound) = (words.reduce(text.count) { $0 + $1.count + 3 }, gateway.limits.commandBytesMax)
+        let byteCount = words.reduce(text.count) { $0 + $1.count + 3 }
+        let bound = gateway.limits.commandBytesMax
         guard byteCount <= bound else { throw RequestError("ERR a script's call of \(byteCount) bytes is over the limit of \(bound)") }
         return ProcedureRequest(words: words, source: source, keys: call.keys.map(client.database.stored))
     }

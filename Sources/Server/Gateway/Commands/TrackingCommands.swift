@@ -22,7 +22,8 @@ enum TrackingCommands {
             let (word, needed) = isCached ? ("YES", "OPTIN") : ("NO", "OPTOUT")
             throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
         }
-        (mode.isNextCached, mode.isCachingSpent) = (isCached, false)
+        mode.isNextCached = isCached
+        mode.isCachingSpent = false
         client.tracking = mode
         return .reply(.ok)
     }
@@ -67,8 +68,11 @@ enum TrackingCommands {
             return .reply(.ok)
         }
         guard arguments.isWord(2, "ON") else { throw .syntax }
-        var (prefixes, redirect) = ([[UInt8]](), UInt64?.none)
-        var (isBroadcast, isOptIn, isOptOut) = (false, false, false)
+        var prefixes = [[UInt8]]()
+        var redirect = UInt64?.none
+        var isBroadcast = false
+        var isOptIn = false
+        var isOptOut = false
         var ignoresOwnWrites: Bool = false
         var index = 3
         while index < arguments.count {
@@ -122,7 +126,8 @@ enum TrackingCommands {
         var all = earlier
         for prefix in prefixes.isEmpty && earlier.isEmpty ? [[]] : prefixes where !all.contains(prefix) {
             if let other = all.first(where: { $0.starts(with: prefix) || prefix.starts(with: $0) }) {
-                let (new, old) = (String(decoding: prefix, as: UTF8.self), String(decoding: other, as: UTF8.self))
+                let new = String(decoding: prefix, as: UTF8.self)
+                let old = String(decoding: other, as: UTF8.self)
                 let (one, two, which) = earlier.contains(other) ? (new, old, "an existing") : (old, new, "another provided")
                 throw RequestError(
                     "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")

@@ -49,7 +49,8 @@ enum TransactionCommands {
             guard client.transaction == nil else { throw RequestError("ERR WATCH inside MULTI is not allowed") }
             let keys = try gateway.storedKeys(arguments, 1..<arguments.count, in: client.database)
             // No entry could hold more keys, each with its slot.
-            let (byteCount, bound) = (keys.reduce(client.watchedByteCount) { $0 + $1.count + 8 }, 2 * gateway.limits.commandBytesMax)
+            let byteCount = keys.reduce(client.watchedByteCount) { $0 + $1.count + 8 }
+            let bound = 2 * gateway.limits.commandBytesMax
             guard byteCount <= bound else {
                 throw RequestError("ERR watched keys of \(byteCount) bytes are over the limit of \(bound): watch fewer keys")
             }

@@ -12,7 +12,8 @@ struct PatternIndex {
     /// The longer one of the two leaves fewer candidates.
     private mutating func change(_ pattern: Bytes, _ body: (inout PatternsByStart, Glob, Bytes) -> Void) {
         let glob: Glob = Glob(pattern)
-        let (prefix, suffix): (Bytes, Bytes) = (glob.literalPrefix, glob.reversedLiteralSuffix)
+        let prefix: Bytes = glob.literalPrefix
+        let suffix: Bytes = glob.reversedLiteralSuffix
         if prefix.count >= suffix.count { body(&byPrefix, glob, prefix) } else { body(&bySuffix, glob, suffix) }
     }
 

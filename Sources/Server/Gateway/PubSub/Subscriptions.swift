@@ -50,7 +50,9 @@ struct Subscriptions {
 
     /// A client that has subscribed to the channel and to patterns that match it gets the message several times, as in Redis.
     func deliveries(of publication: Publication) -> [Delivery] {
-        let (channel, payload, isSharded) = (publication.channel, publication.payload, publication.isSharded)
+        let channel = publication.channel
+        let payload = publication.payload
+        let isSharded = publication.isSharded
         var deliveries: [Delivery] = []
         if let clients = clients[isSharded ? .shardChannel : .channel]?[channel] {
             deliveries.append(Delivery(message: [Array((isSharded ? "smessage" : "message").utf8), channel, payload], clients: clients))

@@ -18,7 +18,10 @@ package final class ScriptRegistry {
     private var unsharedScripts: ArraySlice<[UInt8]> = []
 
     init(engine: ScriptEngine?, shared: SharedGateway, eventLoop: any EventLoop, broadcast: @escaping (Broadcast) -> Void) {
-        (self.engine, self.shared, self.eventLoop, self.broadcast) = (engine, shared, eventLoop, broadcast)
+        self.engine = engine
+        self.shared = shared
+        self.eventLoop = eventLoop
+        self.broadcast = broadcast
         cache = engine?.cache ?? ScriptCache()
     }
 

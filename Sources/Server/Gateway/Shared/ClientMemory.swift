@@ -12,7 +12,8 @@ final class ClientMemory: Sendable {
 
     init(_ limits: GatewayLimits) {
         outputBytesMax = limits.outputBytesMax
-        (replies, requests) = (SharedBound(limits.outputBytesMax / 3 * 2), SharedBound(limits.waitingRequestBytesMax))
+        replies = SharedBound(limits.outputBytesMax / 3 * 2)
+        requests = SharedBound(limits.waitingRequestBytesMax)
     }
 
     var unfinishedRequestBytes: Int { unfinished.load(ordering: .relaxed) }

@@ -74,7 +74,8 @@ struct CommandTotals {
                 let isNamed: Bool =
                     names.isEmpty || names.contains(command.name) || names.contains(String(command.name.prefix { $0 != "|" }))
                 guard isNamed, totals.indices.contains(command.ordinal), totals[command.ordinal].count > 0 else { return [] }
-                var (sum, steps): (Int64, [Reply]) = (0, [])
+                var sum: Int64 = 0
+                var steps: [Reply] = []
                 for (power, count) in buckets[(command.ordinal * Self.bucketCount)...].prefix(Self.bucketCount).enumerated() where count > 0
                 {
                     sum += Int64(count)

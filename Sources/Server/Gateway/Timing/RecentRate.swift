@@ -12,7 +12,9 @@ struct RecentRate {
     mutating func add(at now: NIODeadline) {
         if now - start >= Self.window {
             let isNext: Bool = now - start < Self.window * 2
-            (start, earlierCount, count) = (isNext ? start + Self.window : now, isNext ? count : 0, 0)
+            start = isNext ? start + Self.window : now
+            earlierCount = isNext ? count : 0
+            count = 0
         }
         count += 1
     }

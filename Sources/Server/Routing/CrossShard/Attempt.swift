@@ -101,7 +101,8 @@ final class Attempt {
             let prepare: PrepareRequest = PrepareRequest(
                 id: id, participants: participants, mayWait: shard == waiting, ranges: part.ranges, transaction: part.transaction)
             links.write(.prepare(prepare), to: shard) { [self] reply in
-                let (vote, wasDecided): (Vote?, Bool) = (Self.vote(in: reply), votes.decision != nil)
+                let vote: Vote? = Self.vote(in: reply)
+                let wasDecided: Bool = votes.decision != nil
                 if let vote { votes.add(vote, of: shard) } else { doubt = reply }
                 if case .prepared(_, let own)? = vote { outcomes[shard] = own }
                 // An abort must not pass its prepare, so each shard gets it after its answer.
@@ -133,7 +134,8 @@ final class Attempt {
         failed: @escaping (Setback) -> Void
     ) {
         invariant(slots.map(\.shard) == parts.keys.sorted(), "a commit has the vote of every participant")
-        var (outcomes, isLost): ([String: [Outcome]], Bool) = (known, false)
+        var outcomes: [String: [Outcome]] = known
+        var isLost: Bool = false
         coordinator.decisions.commit(id, slots, keys: parts.mapValues { Command.query(.transaction($0.transaction)).keys.all }) {
             shard, reply in
             guard known[shard] == nil, !isLost else { return }

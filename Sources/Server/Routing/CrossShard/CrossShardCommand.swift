@@ -114,7 +114,8 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func write(_ parts: ShardParts, _ attempt: Attempt) {
         let transactions: [String: Transaction] = parts.transactions
-        let (last, ranges): (String?, [String: [KeyBounds]]) = (transactions.keys.max(), concernsAllKeys ? attempt.layout.ranges : [:])
+        let last: String? = transactions.keys.max()
+        let ranges: [String: [KeyBounds]] = concernsAllKeys ? attempt.layout.ranges : [:]
         // The last prepare waits by itself.
         let locks: [String: Footprint] =
             locksFirst ? transactions.filter { $0.key != last }.mapValues { Footprint(.query(.transaction($0))) } : [:]
@@ -129,7 +130,8 @@ final class CrossShardCommand: CoordinatedTask {
         lock(locksFirst ? transactions.mapValues { Footprint(.query(.transaction($0))) } : [:], attempt) { [self] in
             let reads: [String: PartRead] = transactions.mapValues { transaction in
                 var read: PartRead = PartRead()
-                (read.holder, read.transaction) = (attempt.hasLocks ? attempt.id : nil, transaction)
+                read.holder = attempt.hasLocks ? attempt.id : nil
+                read.transaction = transaction
                 read.keys = Command.query(.transaction(transaction)).keys.all
                 return read
             }

@@ -234,8 +234,12 @@ final class CrossShardView: CrossShardRows {
         let name: String = layout.cluster.shards[step.ordinal].name
         list(page(step.after), in: layout.ranges.filter { $0.key == name }) { [self] outcomes in
             guard let outcomes else { return completion(nil) }
-            var (next, keys): (UInt64, [Key]) = (0, found)
-            if case .page(let own, let more)? = outcomes.first { (next, keys) = (own, found + more) }
+            var next: UInt64 = 0
+            var keys: [Key] = found
+            if case .page(let own, let more)? = outcomes.first {
+                next = own
+                keys = found + more
+            }
             let cursor: UInt64 = step.cursor(next: next) ?? 0
             guard next == 0, cursor != 0, keys.count < count else { return completion(.page(next: cursor, keys: keys)) }
             scan(from: ScanCursor(rawValue: cursor), count: count, found: keys, page, completion)
@@ -281,7 +285,9 @@ final class CrossShardView: CrossShardRows {
 
     private func read(of keys: [Key], wantsRows: Bool = false, _ queries: Query...) -> PartRead {
         var read: PartRead = PartRead()
-        (read.holder, read.keys, read.wantsRows) = (attempt.hasLocks ? attempt.id : nil, keys, wantsRows)
+        read.holder = attempt.hasLocks ? attempt.id : nil
+        read.keys = keys
+        read.wantsRows = wantsRows
         read.transaction = Transaction(conditions: [], commands: queries.map(Command.query))
         return read
     }
@@ -324,9 +330,9 @@ final class CrossShardView: CrossShardRows {
         var checks: [String: PartRead] = [:]
         for (name, shard) in shards {
             var check: PartRead = shard.preconditions.keySet == nil ? read(of: []) : read(of: [], .keySet)
-            (check.keys, check.since, check.ranges) = (
-                shard.found.map(\.key), shard.moment, shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
-            )
+            check.keys = shard.found.map(\.key)
+            check.since = shard.moment
+            check.ranges = shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
             checks[name] = check
         }
         InstantRead(links: links, failed: completion).ask(checks) { [self] answers in

@@ -19,12 +19,16 @@ final class Decisions {
     private var pending: [Key: Pending] = [:]
     private var forgotten: [String: [TransactionID]] = [:]
 
-    init(_ links: ShardLinks, clock: RouterClock) { (self.links, self.clock) = (links, clock) }
+    init(_ links: ShardLinks, clock: RouterClock) {
+        self.links = links
+        self.clock = clock
+    }
 
     /// `keys` are those that each participant has locked. `then` gets each one's reply.
     func commit(_ id: TransactionID, _ slots: [PreparedSlot], keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void) {
         gather(slots.count) { index, done in
-            let (shard, own): (String, Pending) = (slots[index].shard, Pending())
+            let shard: String = slots[index].shard
+            let own: Pending = Pending()
             for key in keys[shard] ?? [] { pending[key] = own }
             links.write(.commit(id, slots), to: shard) { [self] reply in
                 for key in keys[shard] ?? [] where pending[key] === own { pending[key] = nil }

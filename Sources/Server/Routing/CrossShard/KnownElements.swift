@@ -46,7 +46,8 @@ package struct KnownElements {
     }
 
     private static func count(of elements: [Element], below subkey: Bytes) -> Int {
-        var (low, high): (Int, Int) = (0, elements.count)
+        var low: Int = 0
+        var high: Int = elements.count
         while low < high {
             let middle: Int = (low + high) / 2
             if elements[middle].subkey.precedes(subkey) { low = middle + 1 } else { high = middle }

@@ -11,7 +11,10 @@ final class ShardLayout {
     /// By the index of the route. An attempt keeps its first belief.
     private var holders: [Int: String] = [:]
 
-    init(_ cluster: ClusterDescription, routes: [KeyRoutes.Route]) { (self.cluster, self.routes) = (cluster, routes) }
+    init(_ cluster: ClusterDescription, routes: [KeyRoutes.Route]) {
+        self.cluster = cluster
+        self.routes = routes
+    }
 
     private func holder(at index: Int) -> String {
         if let known = holders[index] { return known }
@@ -21,7 +24,8 @@ final class ShardLayout {
     }
 
     private func route(of key: Key) -> Int? {
-        var (low, high): (Int, Int) = (0, routes.count)
+        var low: Int = 0
+        var high: Int = routes.count
         while low < high {
             if case let middle = (low + high) / 2, routes[middle].keys.ends(before: key) {
                 low = middle + 1

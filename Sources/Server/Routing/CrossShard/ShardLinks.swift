@@ -21,7 +21,10 @@ final class ShardLinks {
     private let executor: (String) -> (any CommandExecutor)?
     private var links: [String: Link] = [:]
 
-    init(clock: RouterClock, executor: @escaping (String) -> (any CommandExecutor)?) { (self.clock, self.executor) = (clock, executor) }
+    init(clock: RouterClock, executor: @escaping (String) -> (any CommandExecutor)?) {
+        self.clock = clock
+        self.executor = executor
+    }
 
     /// How long its last read has taken.
     func readTime(of shard: String) -> TimeSpan { links[shard]?.readTime ?? .zero }
@@ -69,7 +72,8 @@ final class ShardLinks {
     private func send(_ command: Command, to shard: String, completion: @escaping (ServiceReply) -> Void) {
         guard let executor = executor(shard) else { return completion(.failed(.unavailable("this node is stopping: nothing happened"))) }
         var link: Link = links[shard] ?? Link()
-        (link.openCount, link.silentSince) = (link.openCount + 1, link.silentSince ?? clock.now())
+        link.openCount = link.openCount + 1
+        link.silentSince = link.silentSince ?? clock.now()
         links[shard] = link
         executor.execute(command, isLocal: false) { [self] reply in
             links[shard]?.openCount -= 1
