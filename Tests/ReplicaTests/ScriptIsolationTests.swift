@@ -171,6 +171,30 @@ private final class Leader: ProcedurePort {
         #expect(answers == [nil])
     }
 
+    @Test func aTTLBeginsWhenItsWriteHasWaited() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k")
+        leader.send("write", .request("SET k 1 PX 1000"))
+        leader.shard.run(for: .milliseconds(1_500))
+        leader.finish()
+        leader.send("later", .request("SET other 1 PX 1000"))
+        #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")))
+    }
+
+    @Test func theLogsTimeStandsStillForAScriptUnderWhichAKeyHasExpired() throws {
+        let leader = try Leader()
+        for attempt in 1...2 {
+            leader.send("renewal", .request("SET k 1 PX 300"))
+            if attempt == 1 { leader.sendScript("script", key: "k") }
+            leader.find("k")
+            leader.shard.run(for: .milliseconds(400))
+            leader.send("other \(attempt)", .request("SET other 1 PX 300"))
+            #expect(leader.answered.contains("other \(attempt)") == (attempt == 1))
+            leader.finish(set("n", "1"))
+        }
+        #expect(leader.answered.contains("script"))
+    }
+
     @Test func aScriptReadsTheWritesBeforeIt() throws {
         let leader = try Leader()
         leader.send("first", set("late", "old"))

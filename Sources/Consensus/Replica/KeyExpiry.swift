@@ -214,14 +214,25 @@ final class KeyExpiry {
         guard needsTime || term.nextExpiry != nil else { return true }
         guard let time else { return !needsTime }
         if SessionCommand.isClockReset(command), !addWallTime(to: &command) { return false }
+        if needsTime { Corrections.apply(to: &command, atLevel: level.rawValue) }
+        write(time, into: &command)
+        return true
+    }
+
+    /// A command that has waited gets the present time, or its TTL would be used up. The time of a clock reset has to fit its wall time.
+    func renewTime(of command: inout [UInt8]) {
+        if let time, !SessionCommand.isClockReset(command), term.ballot != nil { write(time, into: &command) }
+    }
+
+    /// A command that carries the time has to wait, and so does not bring that time into the log.
+    func forgetLoggedTime() { term.loggedTime = 0 }
+
+    private func write(_ time: UInt64, into command: inout [UInt8]) {
         // The command may depend on a key that has expired since the logged time.
         if let next = term.nextExpiry, term.loggedTime < max(next, 1), next <= time { log(time) }
-        if needsTime {
-            Corrections.apply(to: &command, atLevel: level.rawValue)
-            SessionCommand.write(time: time, into: &command)
-            term.loggedTime = max(term.loggedTime, time)
-        }
-        return true
+        guard SessionCommand.needsTime(command) else { return }
+        SessionCommand.write(time: time, into: &command)
+        term.loggedTime = max(term.loggedTime, time)
     }
 
     /// A coordinator counts TTLs from the time of the rows that it reads. The log's time may be old, and a new leader soon learns the group's.

@@ -62,7 +62,11 @@ final class Replica {
         log = ReplicaLog(ledger, recovered: recovered, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
         feed = TableFeed(handedUpTo: group.handedUpTo)
         expiry = KeyExpiry(node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing)
-        proposals.waiting.onWait = { [unowned self] in sessions.waits($0) }
+        proposals.renewTime = { [unowned expiry] in expiry.renewTime(of: &$0) }
+        proposals.waiting.onWait = { [unowned self] id in
+            sessions.waits(id)
+            expiry.forgetLoggedTime()
+        }
     }
 
     /// The requests since the last call, in order. The owner calls this after each call that may step the group.

@@ -233,7 +233,9 @@ package final class Router: CommandService {
                 .begin()
         }
         guard shardCount > 1, let coordinator else { return inEachShard(completion) }
-        guard mutation.isFlush else { return ExclusiveChange(coordinator, connection, change: inEachShard, completion: completion).begin() }
+        if case .changeLibraries(let change) = mutation {
+            return coordinator.change(change, of: connection, by: inEachShard, completion: completion)
+        }
         guard shardCount <= Self.flushedTogetherMax else { return inEachShard(completion) }
         coordinate(.mutation(mutation), connection, completion) { inEachShard(completion) }
     }

@@ -47,6 +47,7 @@ final class Procedures {
         stepsMax = replica.limits.procedureStepsMax
         slow = SlowProcedures(port: port, replica: replica, requestTimeout: requestTimeout)
         slow.onFinish = { [unowned self] in runNext() }
+        slow.hasConflicted = { [unowned self] in conflicts.contains($0) }
         slow.onReorder = { [unowned self] in
             tail = nil
             job?.isVoid = true
@@ -195,10 +196,7 @@ final class Procedures {
         if let refusal = replica.refusal(of: entry) {
             return log(call.entry(answering: replica.errorText(of: refusal), at: replica.status.level).bytes, for: call)
         }
-        guard let running = replica.proposals.waiting.running, case let used = ProposalSummary(entry).footprint,
-            used.overlaps(running.summary.footprint)
-        else { return nil }
-        return .waits(.behind(.script), met: used)
+        return replica.proposals.waiting.overlapWithRun(of: entry).map { .waits(.behind(.script), met: $0) }
     }
 
     private func log(_ entry: [UInt8], for call: ProcedureCall) -> ProposalQueue.Resolution {

@@ -24,6 +24,8 @@ final class SlowProcedures {
     private var run: Run?
     /// Called after each run.
     var onFinish: () -> Void = {}
+    /// Whether the conditions of this command's last attempt have failed.
+    var hasConflicted: (CommandID) -> Bool = { _ in false }
     /// Called when an entry has gone before quick scripts that `LogTail` may know already.
     var onReorder: () -> Void = {}
 
@@ -69,6 +71,7 @@ final class SlowProcedures {
         else { return }
         guard waiter.killCount ?? port.killCount == port.killCount else { return refuse(waiter, Procedure.killedText) }
         waiter.killCount = port.killCount
+        waiter.isExclusive = waiter.isExclusive || hasConflicted(call.id)
         waiting.set(.running, of: waiter)
         let rows: LockedRows = LockedRows(replica, at: time)
         run = Run(waiter: waiter, call: call, rows: rows, clockOffset: replica.expiry.clockOffset, startedAt: replica.timing.now)
@@ -96,7 +99,9 @@ final class SlowProcedures {
             return propose(Transaction(conditions: [], expected: expected, commands: [], reply: result.effects.reply), of: run, onlyTime)
         }
         switch run.rows.failure {
-        case .conflict?: waiting.set(.retrying, of: run.waiter)
+        case .conflict?:
+            run.waiter.isExclusive = true
+            waiting.set(.retrying, of: run.waiter)
         case .locked?, .unavailable?, nil: waiting.set(.awaitsLocks, of: run.waiter)
         case .undecided?: refuse(run.waiter, CommandFailure.undecided.errorText)
         case .moved(let keys)?: propose(run.call.noEffects(naming: keys), of: run, onlyTime)

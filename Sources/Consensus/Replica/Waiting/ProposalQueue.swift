@@ -24,6 +24,8 @@ final class ProposalQueue {
     private var taken: [Proposal?] = []
     private var queued: Deque<Proposal> = []
     var unlogged: UnloggedReads = UnloggedReads()
+    /// Called for each write whose wait ends, before it is queued.
+    var renewTime: (inout [UInt8]) -> Void = { _ in }
     private var lastNumber: UInt64 = 0
     private var queuedByteCount: Int = 0
     /// The procedures in `queued`.
@@ -66,7 +68,12 @@ final class ProposalQueue {
     }
 
     /// Queues the commands whose wait has ended.
-    func admitWaiters() { for proposal in waiting.takeReady() { append(proposal) } }
+    func admitWaiters() {
+        for var proposal in waiting.takeReady() {
+            if proposal.call == nil, proposal.session != .none { renewTime(&proposal.command) }
+            append(proposal)
+        }
+    }
 
     /// Returns false unless the last command is the leader's own and logs the time.
     func updateTimeOfLast(to time: UInt64) -> Bool {

@@ -41,6 +41,9 @@ final class WaitQueue {
         fileprivate(set) var state: State
         /// The script has exceeded the budget of the table's thread.
         var isSlow: Bool = false
+        /// The script has met a conflict in spite of its claim, as when a key expires during its run. So it gets all keys, and the log's time
+        /// stands still while it runs.
+        var isExclusive: Bool = false
         /// The engine's count of kills when the script first ran.
         var killCount: Int?
         /// When the script first met locks.
@@ -97,7 +100,7 @@ final class WaitQueue {
 
     /// Whether a transaction has locks in this shard. A script may be waiting for those, so its prepare has to pass.
     var hasLocks: (TransactionID) -> Bool = { _ in false }
-    /// Called for each command that later ones of its session may pass from now on.
+    /// Called for each command that begins to wait.
     var onWait: (CommandID) -> Void = { _ in }
 
     init(timing: any TimingPort, requestTimeout: TimeSpan) {
@@ -147,10 +150,8 @@ final class WaitQueue {
         let waiter: Waiter = Waiter(proposal, summary, state, at: timing.now)
         waiters.insert(waiter, at: waiters.lastIndex { $0.since <= waiter.since }.map { $0 + 1 } ?? 0)
         count(waiter, by: 1)
-        if proposal.session != .none {
-            byID[proposal.id] = waiter
-            onWait(proposal.id)
-        }
+        if proposal.session != .none { byID[proposal.id] = waiter }
+        onWait(proposal.id)
         deadline = min(deadline, timing.now + Self.tickInterval)
         return waiter
     }
@@ -166,6 +167,7 @@ final class WaitQueue {
     }
 
     private func obstacle(to proposal: Proposal, _ summary: ProposalSummary) -> Wait.Reason? {
+        if running?.isExclusive == true, proposal.call != nil || SessionCommand.needsTime(proposal.command) { return .script }
         // Expired keys would change the set of keys under a script that lists them.
         guard proposal.session != .none else {
             return running?.summary.footprint.usesWholeDatabase == true && summary.footprint != Footprint() ? .script : nil
@@ -179,6 +181,13 @@ final class WaitQueue {
 
     private func isCopied(_ key: Key) -> Bool { copiedRanges.contains { $0.contains(key) } }
 
+    /// The keys of a quick script's effects, if these would get in the way of the running script.
+    func overlapWithRun(of entry: [UInt8]) -> Footprint? {
+        guard let running else { return nil }
+        let used: Footprint = ProposalSummary(entry).footprint
+        return running.isExclusive || used.overlaps(running.summary.footprint) ? used : nil
+    }
+
     /// Whether new locks on these keys would keep a script from running.
     func barsLocks(_ footprint: @autoclosure () -> Footprint) -> Bool {
         !waiters.isEmpty && (claims.barsAllLocks || claims.keys.overlaps(footprint()))
@@ -190,6 +199,7 @@ final class WaitQueue {
         invariant(state != .running || running == nil, "one slow script runs at a time")
         if running === waiter { running = nil }
         if state == .running { running = waiter }
+        if state == .running, waiter.isExclusive { waiter.summary.footprint = .allKeys(isExclusive: true) }
         if state == .awaitsLocks { waiter.lockedSince = waiter.lockedSince ?? timing.now }
         needsReview = needsReview || waiter.state == .running || waiter.state.claimsKeys && !state.claimsKeys
         waiter.state = state

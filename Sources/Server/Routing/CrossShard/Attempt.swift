@@ -33,7 +33,7 @@ final class Attempt {
     private let coordinator: Coordinator
     /// The shards that may have its locks, and have promised nothing.
     private var locked: [String] = []
-    private var hasPrepared: Bool = false
+    private(set) var hasPrepared: Bool = false
     /// The participants, until the votes have decided or the attempt has given up on them.
     private var voting: [String] = []
 

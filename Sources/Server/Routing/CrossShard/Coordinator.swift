@@ -52,6 +52,7 @@ final class Coordinator {
     private let identity: UInt64
     private var lastNumber: UInt64 = 0
     private let lines: KeyLines = KeyLines()
+    private lazy var libraryChanges: LibraryChanges = LibraryChanges(self)
     private var readers: ReadingScripts = ReadingScripts()
     /// By ascending numbers, so that they tick in the order of their starts.
     private var tasks: [UInt64: any CoordinatedTask] = [:]
@@ -87,16 +88,29 @@ final class Coordinator {
 
     /// The reply is `ServiceReply.belowLevel` if a shard takes no part in transactions yet. Nothing has happened then.
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) {
-        guard case .mutation(let mutation) = command, !isReader(command) else {
+        guard case .mutation(let mutation) = command else {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
         }
         let write: KeyLines.Write = KeyLines.Write(mutation, of: connection, layout(), arrivedAt: clock.now(), completion: completion)
+        if isReader(command) { startReader(write) } else { enterLines(write) }
+    }
+
+    /// The change gets a completion for its reply. It runs while no other node changes the libraries.
+    func change(
+        _ change: LibraryChange, of connection: ConnectionID, by apply: @escaping (@escaping Completion) -> Void,
+        completion: @escaping Completion
+    ) {
+        libraryChanges.add(
+            LibraryChanges.Request(change: change, connection: connection, arrivedAt: clock.now(), apply: apply, completion: completion))
+    }
+
+    private func enterLines(_ write: KeyLines.Write) {
         guard write.shards.contains(where: links.isSilent) else { return lines.add(write) }
         // A wait for a lost shard must not hold a line.
         ShardProbe(write, self) { [self] failure in
             guard let failure else { return lines.add(write) }
             if failure != .belowLevel { counts.failed += 1 }
-            completion(failure)
+            write.completion(failure)
         }.begin()
     }
 
@@ -115,9 +129,15 @@ final class Coordinator {
     /// Once a script is known to read, its calls need not wait for each other.
     func record(_ command: Command, hasWritten: Bool) {
         guard let name = command.scriptName, readers.record(name, hasWritten: hasWritten) else { return }
-        for write in lines.remove(where: { Command.mutation($0.mutation).scriptName == name }) {
-            CrossShardCommand(.mutation(write.mutation), of: write.connection, self, completion: write.completion).begin()
-        }
+        for write in lines.remove(where: { Command.mutation($0.mutation).scriptName == name }) { startReader(write) }
+    }
+
+    /// If the script turns out to write, its calls go back into the lines. Otherwise each would queue for locks in the log, ahead of plain commands.
+    private func startReader(_ write: KeyLines.Write) {
+        let command: CrossShardCommand = CrossShardCommand(
+            .mutation(write.mutation), of: write.connection, self, completion: write.completion)
+        command.onWriting = { [self] in enterLines(write) }
+        command.begin()
     }
 
     // MARK: Tasks

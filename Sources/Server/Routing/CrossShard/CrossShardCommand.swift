@@ -15,6 +15,8 @@ final class CrossShardCommand: CoordinatedTask {
     let startedAt: Instant
     /// Called when the command begins to wait for a shard that does not answer.
     var onSilence: (() -> Void)?
+    /// Set for a script that has passed the lines as a reader. It is called in place of the completion once the script is known to write.
+    var onWriting: (() -> Void)?
     private let connection: ConnectionID
     private let command: Command
     private let coordinator: Coordinator
@@ -92,6 +94,7 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func beginAttempt() {
         guard !isKilled else { return finish(.scriptError(Procedure.killedText)) }
+        guard !returnsToLines() else { return }
         attemptCount += 1
         waitsFor = .shards
         let attempt: Attempt = Attempt(coordinator)
@@ -192,6 +195,7 @@ final class CrossShardCommand: CoordinatedTask {
         }
         if isScript { onlyReads = result.writes.isEmpty }
         coordinator.record(command, hasWritten: !result.writes.isEmpty)
+        guard result.writes.isEmpty || !returnsToLines() else { return }
         // A prepare would be refused for a watched key that the run has found changed.
         guard !result.writes.isEmpty || preparesRead && view.needsCheck && command.watchedKeys.isEmpty else {
             return view.check { [self] setback in
@@ -214,6 +218,14 @@ final class CrossShardCommand: CoordinatedTask {
     }
 
     // MARK: Attempts
+
+    private func returnsToLines() -> Bool {
+        guard let onWriting, !coordinator.isReader(command) else { return false }
+        if attempt?.hasPrepared == false { attempt?.release() }
+        coordinator.end(task: taskNumber)
+        onWriting()
+        return true
+    }
 
     /// Calls `then` unless the attempt fails. `others` are further shards that will get a prepare.
     private func lock(_ locks: [String: Footprint], _ attempt: Attempt, checking others: [String] = [], then: @escaping () -> Void) {

@@ -1,14 +1,16 @@
 import Paxos
 
 /// At each node, five clients count up one key: with a transaction across shards, a short script, a slow script, a script within a pipeline,
-/// and `INCR`. Twelve read two shards by script, one writes a key of its own, and one replaces a library. Then a script uses 150 undeclared keys of
-/// another shard. No command may be refused, the count has to be exact, and the pipeline has to keep its order.
+/// and `INCR`. Twelve read two shards by script, one writes a key of its own, and eight replace a library. Then a script uses 150 undeclared keys of
+/// another shard, and 30 workers poll a queue. No command may be refused, the count has to be exact, and the pipeline has to keep its order.
 final class Contention {
     private static let increment: String = "return redis.call('INCR', KEYS[1])"
     private static let slowIncrement: String = "for i = 1, 600000 do local x = i + 1 end " + increment
     private static let copy: String = "redis.call('INCR', KEYS[1]) return redis.call('GET', ARGV[1])"
     private static let sum: String = "return redis.call('GET', KEYS[1]) + redis.call('GET', KEYS[2])"
     private static let walk: String = "local n = 0 for i = 1, 150 do n = n + redis.call('INCR', 'c:job:' .. i) end return n"
+
+    private static let take: String = "return redis.call('LPOP', KEYS[1]) and redis.call('INCR', KEYS[2]) or 0"
 
     private let check: ProgressCheck
     private var incrementCount: Int = 0
@@ -25,12 +27,27 @@ final class Contention {
             let sums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: director)
             try director.expect(sums == [150 * round], "progress: the script's sum is \(sums) in round \(round)")
         }
+        try pollAndProduce(connection)
         let counts: [Int?] = try connection.demand(Request(["GET", "a:hot"]), by: director)
         try director.expect(counts == [incrementCount], "progress: \(incrementCount) increments have made \(counts)")
         let versions: [Int?] = try ["a", "b", "c"].flatMap {
             try connection.demand(Request(keyless: ["FCALL", "version", "1", $0]), by: director)
         }
         try director.expect(Set(versions).count == 1, "libraries: after racing loads the shards run the versions \(versions)")
+    }
+
+    /// Workers poll an empty queue by a script, which so counts as a reader. When jobs come, the workers must not crowd out the producer.
+    private func pollAndProduce(_ connection: ClientConnection) throws {
+        let director: Program = check.director
+        check.repeating("worker", count: 30, at: check.nodes[0], until: director.now + check.promptly * 4) { program, connection, _ in
+            try connection.demand(Request(script: Self.take, keys: ["a:jobs", "c:taken"]), by: program)
+        }
+        try director.sleep(check.promptly * 3)
+        for _ in 0..<3 {
+            try connection.demand(
+                Request(["RPUSH", "a:jobs"] + Array(repeating: "job", count: 10)), within: check.promptly * 2, by: director)
+            try director.sleep(check.promptly)
+        }
     }
 
     private func startClients(at node: SimulatedNode, until end: Instant) {
@@ -62,7 +79,7 @@ final class Contention {
         check.repeating("bystander", at: node, until: end) { [check] program, connection, _ in
             try connection.demand(Request(["SET", "a:other:\(node.id)", "1"]), within: check.promptly, by: program)
         }
-        check.director.run.startClient("loader") { program in
+        check.director.run.startClient("loader", count: 8) { program in
             let source: String = "#!lua name=raced\nredis.register_function('version', function() return \(node.id.rawValue) end)"
             try ClientConnection(program, at: node).demand(Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source]), by: program)
         }

@@ -1,0 +1,141 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+
+/// Carries out changes of the function libraries under a lock on the cluster's lowest key. So racing changes reach all shards in one order.
+///
+/// An application's clients load their libraries at the same moment. So changes of different libraries share one lock, and equal ones are made once.
+final class LibraryChanges: CoordinatedTask {
+    typealias Completion = (ServiceReply) -> Void
+
+    struct Request {
+        let change: LibraryChange
+        let connection: ConnectionID
+        let arrivedAt: Instant
+        let apply: (@escaping Completion) -> Void
+        let completion: Completion
+    }
+
+    private unowned let coordinator: Coordinator
+    private var waiting: [Request] = []
+    /// Nil while no change waits or runs.
+    private var taskNumber: UInt64?
+    private var attempt: Attempt?
+    private(set) var startedAt: Instant = .zero
+
+    init(_ coordinator: Coordinator) { self.coordinator = coordinator }
+
+    var wait: Wait {
+        let reason: Wait.Reason = attempt?.hasPrepared == false ? .locks : .shards
+        return Wait(.coordinator, for: reason, age: coordinator.clock.now() - startedAt, key: nil, connection: waiting.first?.connection)
+    }
+
+    func tick() { attempt?.renew() }
+
+    func add(_ request: Request) {
+        waiting.append(request)
+        guard taskNumber == nil else { return }
+        taskNumber = coordinator.begin(self)
+        lock()
+    }
+
+    private func lock() {
+        guard let first = waiting.first else {
+            attempt = nil
+            return taskNumber.take().map(coordinator.end) ?? ()
+        }
+        startedAt = first.arrivedAt
+        let attempt: Attempt = Attempt(coordinator)
+        self.attempt = attempt
+        let key: Key = attempt.layout.firstKey
+        attempt.layout.locate([key]) { [self] failure in
+            if let failure { return refuseAll(failure) }
+            let shard: String = attempt.layout.holder(of: key) ?? ""
+            coordinator.links.check([shard]) { [self] failure in
+                // Groups below feature level 3 have no locks.
+                if let failure { return failure == .belowLevel ? runRound { $0(true) } : refuseAll(failure) }
+                attempt.lock([shard: Footprint([key], isExclusive: true)], runTime: coordinator.handOverMax) { [self] setback in
+                    guard let setback else { return runRound { Self.unlock(attempt, in: shard, then: $0) } }
+                    attempt.release()
+                    retry(after: setback)
+                }
+            }
+        }
+    }
+
+    private func retry(after setback: Setback) {
+        if case .final(let reply) = setback { return refuseAll(reply) }
+        guard coordinator.clock.now() - startedAt < coordinator.timeMax else { return refuseAll(.outcome(.failed(.conflict))) }
+        coordinator.clock.later(RouterClock.retryDelay * 4) { [self] in lock() }
+    }
+
+    private func refuseAll(_ reply: ServiceReply) {
+        for request in exchange(&waiting, with: []) { request.completion(reply) }
+        lock()
+    }
+
+    /// `unlock` says whether the lock has lasted. Otherwise another change may have come between the steps of these.
+    private func runRound(unlock: @escaping (@escaping (Bool) -> Void) -> Void) {
+        let round: [[Request]] = takeRound()
+        gather(round.count) { index, done in
+            round[index][0].apply(done)
+        } then: { [self] replies in
+            unlock { [self] hasLasted in
+                for (equals, reply) in zip(round, replies) {
+                    let isDone: Bool = reply == .outcome(.done)
+                    for (index, request) in equals.enumerated() {
+                        request.completion(
+                            !isDone ? reply : !hasLasted ? .failed(.partlyApplied) : index == 0 ? reply : request.change.replyToRepetition)
+                    }
+                }
+                lock()
+            }
+        }
+    }
+
+    /// Each group has equal changes. No two groups concern the same library.
+    private func takeRound() -> [[Request]] {
+        var round: [[Request]] = []
+        var taken: Set<Bytes> = []
+        for request in exchange(&waiting, with: []) {
+            let names: [Bytes]? = request.change.libraryNames
+            if let index = round.firstIndex(where: { $0[0].change == request.change }) {
+                round[index].append(request)
+            } else if round.isEmpty || names.map(taken.isDisjoint) == true && round[0][0].change.libraryNames != nil {
+                round.append([request])
+                taken.formUnion(names ?? [])
+            } else {
+                waiting.append(request)
+            }
+        }
+        return round
+    }
+
+    /// A shard prepares nothing for a transaction whose lock it has ended.
+    private static func unlock(_ attempt: Attempt, in shard: String, then: @escaping (Bool) -> Void) {
+        let nothing: Attempt.Part = (Transaction(conditions: [], commands: []), [])
+        attempt.commit([shard: nothing], mayWait: false, committed: { _ in then(true) }, failed: { _ in then(false) })
+    }
+}
+
+extension LibraryChange {
+    /// Nil if it concerns all libraries.
+    fileprivate var libraryNames: [Bytes]? {
+        switch self {
+        case .load(_, .flush): nil
+        case .load(let libraries, _): libraries.map(\.name)
+        case .delete(let name): [name]
+        }
+    }
+
+    /// What it would answer right after it has succeeded.
+    fileprivate var replyToRepetition: ServiceReply {
+        switch self {
+        case .load(let libraries, .append) where !libraries.isEmpty: .outcome(.failed(.libraryExists))
+        case .load: .outcome(.done)
+        case .delete: .outcome(.failed(.noLibrary))
+        }
+    }
+}
