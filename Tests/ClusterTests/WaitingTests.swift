@@ -16,7 +16,9 @@ extension ClusterTests {
                     cluster.expect("\(reply as Any)".contains("killed"), "the script is answered \(reply as Any)")
                 }
                 let isListed = Deadline(20).wait {
-                    cluster.insist("DECREE", "WAITS").items.contains { Set($0.items.compactMap(\.text)).isSuperset(of: [place, "its own run", "a"]) }
+                    cluster.insist("DECREE", "WAITS").items.contains {
+                        Set($0.items.compactMap(\.text)).isSuperset(of: [place, "its own run", "a"])
+                    }
                 }
                 cluster.expect(isListed, "DECREE WAITS does not show the script at the \(place)")
                 cluster.insist("SCRIPT", "KILL")
@@ -40,7 +42,17 @@ extension ClusterTests {
                 return pages < 30
                 """
             cluster.expect(cluster.insist("EVAL", clear, "0") == .integer(1), "the scan takes many pages")
-            cluster.expect(cluster.insist("DBSIZE") == .integer(2970), "the script has deleted other keys than it found")
+            cluster.insist("EVAL", "for i = 1, 4000 do redis.call('SET', 'b' .. i, 1) end", "1", "b")
+            let longest = """
+                local cursor, longest = '0', 0
+                repeat
+                    local page = redis.call('SCAN', cursor)
+                    cursor, longest = page[1], math.max(longest, #page[2])
+                until cursor == '0'
+                return longest
+                """
+            cluster.expect(cluster.insist("EVAL", longest, "0") == .integer(512), "a page that goes on into the next shard is too long")
+            cluster.expect(cluster.insist("DBSIZE") == .integer(6970), "the script has deleted other keys than it found")
         }
     }
 }

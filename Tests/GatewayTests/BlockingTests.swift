@@ -101,6 +101,27 @@ import Testing
         #expect(try client.received() == "*2\r\n$1\r\nq\r\n$3\r\njob\r\n")
     }
 
+    @Test func anElementIsPutBackAlsoIfItsListIsLockedForLong() throws {
+        let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
+        _ = try other.ask("RPUSH", "q", "job")
+        client.service.answersAtOnce = false
+        try client.send(request(["BLPOP", "q", "0"]))
+        client.service.replies = [.outcome(.integer(1))]
+        client.service.answer()
+        client.channel.close(promise: nil)
+        client.channel.embeddedEventLoop.run()
+        while client.service.waitingCount > 0 {
+            if case .command(.mutation)? = client.service.requests.last, client.service.keyCount == 0 {
+                client.service.replies = [.outcome(.failed(.conflict))]
+            }
+            client.service.answer(client.service.waitingCount - 1)
+        }
+        client.service.answersAtOnce = true
+        #expect(try other.ask("LLEN", "q") == ":0\r\n")
+        other.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
+        #expect(try other.ask("LLEN", "q") == ":1\r\n")
+    }
+
     @Test func whatWasTakenForAClientThatHasGoneIsPutBack() throws {
         let (client, other) = try { try ($0, TestClient(beside: $0)) }(TestClient())
         _ = try other.ask("RPUSH", "q", "1", "2", "3")

@@ -63,13 +63,13 @@ final class ClientProposals {
     }
 
     /// Whether a command would newly lock keys that a hand-over or a script waits for. One transaction after the other would never leave them free.
-    /// From feature level 4 on, a request that may wait does so behind the script instead.
+    /// From feature level 4 on, a lock waits behind the script instead. A prepare does not, since its other parts would stall.
     private func refusesLocks(of command: [UInt8], barredKeys: () -> [KeyBounds]) -> Bool {
         guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
         else { return false }
         let locks: Footprint = step.footprint
-        let waits: Bool = step.mayWait && replica.status.level >= .v4
+        let waits: Bool = step.isLock && replica.status.level >= .v4
         return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.barsLocks(locks)
     }
 

@@ -26,6 +26,7 @@ final class BlockedCommand {
     fileprivate static let nothing: Outcome = .items([])
     /// How long a client that has timed out waits for an element that is there. The leader may have given it to a client that came earlier.
     private static let graceTime: TimeAmount = .milliseconds(250)
+    private static let giveBackAttemptsMax: Int = 600
 
     private let gateway: Gateway
     private let timeoutMilliseconds: Int64
@@ -195,6 +196,19 @@ final class BlockedCommand {
     /// Puts back what was taken for a client that has disconnected.
     private func giveBack(_ reply: ServiceReply) {
         guard case .outcome(let outcome) = reply, let push = command.write?.operation.undoing(outcome) else { return }
-        gateway.service.execute(.command(.mutation(.write(push))), connection: connection) { _ in }
+        insist(on: .mutation(.write(push)), attemptsLeft: Self.giveBackAttemptsMax)
+    }
+
+    /// No client would repeat the push, and its key may be locked for a while.
+    private func insist(on push: Command, attemptsLeft: Int) {
+        gateway.service.execute(.command(push), connection: connection) { [self] reply in
+            switch reply {
+            case .failed(let failure) where failure.isDefinite: break
+            case .outcome(.failed(.conflict)), .outcome(.failed(.undecided)), .outcome(.failed(.keysElsewhere)): break
+            default: return
+            }
+            guard attemptsLeft > 1 else { return }
+            gateway.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in insist(on: push, attemptsLeft: attemptsLeft - 1) }
+        }
     }
 }

@@ -67,7 +67,7 @@ final class TransactionRecovery {
     /// The transaction's coordinator lives, and still works on it. A prepared part is recovered in any case before it would stall.
     func renew(_ id: TransactionID) {
         guard let part = parts[id], part.open.state == .locked || part.open.state == .prepared else { return }
-        let end: Instant = part.open.state == .locked ? .distantFuture : part.since + waitMax - Self.recoveryDelay / 2
+        let end: Instant = part.open.state == .locked ? .distantFuture : part.since + waitMax - Self.recoveryDelay
         parts[id]?.dueAt = max(part.dueAt, min(timing.now + Self.recoveryDelay, end))
     }
 

@@ -35,7 +35,7 @@ final class ProposalSummary {
     /// Empty if the command can't change or lock a row. A script's grows by the keys that its runs meet.
     var footprint: Footprint = Footprint()
     /// Set for a lock or a prepare.
-    private(set) var lockRequest: (id: TransactionID, mayWait: Bool)?
+    private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
     /// For the effects of a slow script: the rows as they will be. Nil stands for a deleted key.
     var written: [Key: FoundRow?] = [:]
     /// When it first had to wait. It keeps that rank if it has to wait again.
@@ -53,7 +53,7 @@ final class ProposalSummary {
         case .procedure: footprint = Footprint(namedKeys, isExclusive: true)
         case .twoPhase(let step):
             footprint = whole
-            if step.takesLocks, let id = step.id { lockRequest = (id, step.mayWait) }
+            if step.takesLocks, let id = step.id { lockRequest = (id, step.isLock) }
         default: break
         }
     }

@@ -176,7 +176,7 @@ final class WaitQueue {
         if !copiedRanges.isEmpty, summary.locksWholeDatabase || summary.namedKeys.contains(where: isCopied) { return .copy }
         if proposal.call == nil, let since = summary.waitsSince, timing.now - since >= yieldTimeMax { return nil }
         guard let request = summary.lockRequest else { return claims.keys.overlaps(summary.footprint) ? .script : nil }
-        return request.mayWait && !hasLocks(request.id) && barsLocks(summary.footprint) ? .script : nil
+        return request.isLock && !hasLocks(request.id) && barsLocks(summary.footprint) ? .script : nil
     }
 
     private func isCopied(_ key: Key) -> Bool { copiedRanges.contains { $0.contains(key) } }

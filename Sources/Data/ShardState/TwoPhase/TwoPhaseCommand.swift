@@ -25,14 +25,7 @@ package enum TwoPhaseCommand: Hashable, Sendable {
         }
     }
 
-    /// Whether it waits for keys that are in use. Otherwise it is refused, or needs none.
-    package var mayWait: Bool {
-        switch self {
-        case .lock: true
-        case .prepare(let prepare): prepare.mayWait
-        case .ask, .commit, .abort, .stall, .forget: false
-        }
-    }
+    package var isLock: Bool { if case .lock = self { true } else { false } }
 
     /// Nil for `forget`.
     package var id: TransactionID? {

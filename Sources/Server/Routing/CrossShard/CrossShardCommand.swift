@@ -29,6 +29,8 @@ final class CrossShardCommand: CoordinatedTask {
     private var conflictCount: Int = 0
     /// The answer of a read has not fit into a vote. A run gets the rows beforehand.
     private var needsRun: Bool = false
+    /// A leader has refused a prepare, as it does while a script claims a key. Only a lock waits for a script.
+    private var hasMetScript: Bool = false
     private var firstRefusedAt: Instant?
     private var runTime: TimeSpan = .zero
     /// The last run has written nothing, or the script is known not to write.
@@ -65,7 +67,7 @@ final class CrossShardCommand: CoordinatedTask {
     private var isKilled: Bool { killCount.map { $0 != coordinator.port.killCount } ?? false }
 
     /// Locks cost entries, which a read has none of otherwise.
-    private var locksFirst: Bool { conflictCount >= (onlyReads ? 2 : 1) }
+    private var locksFirst: Bool { hasMetScript || conflictCount >= (onlyReads ? 2 : 1) }
 
     /// Locks keep no field from expiring, and a table may have forgotten which keys it has made. Then the check of a read fails each time,
     /// and only a prepare gives it one instant.
@@ -119,9 +121,9 @@ final class CrossShardCommand: CoordinatedTask {
         let transactions: [String: Transaction] = parts.transactions
         let last: String? = transactions.keys.max()
         let ranges: [String: [KeyBounds]] = concernsAllKeys ? attempt.layout.ranges : [:]
-        // The last prepare waits by itself.
+        // The last prepare waits by itself, except for a script.
         let locks: [String: Footprint] =
-            locksFirst ? transactions.filter { $0.key != last }.mapValues { Footprint(.query(.transaction($0))) } : [:]
+            locksFirst ? transactions.filter { $0.key != last || hasMetScript }.mapValues { Footprint(.query(.transaction($0))) } : [:]
         lock(locks, attempt, checking: Array(transactions.keys)) { [self] in
             let prepared: [String: Attempt.Part] = Dictionary(uniqueKeysWithValues: transactions.map { ($0, ($1, ranges[$0] ?? [])) })
             attempt.commit(prepared, mayWait: true, committed: { [self] in finish(parts, $0) }, failed: failed)
@@ -180,7 +182,7 @@ final class CrossShardCommand: CoordinatedTask {
             runTime = max(runTime, coordinator.clock.now() - runsSince)
             waitsFor = .shards
             if isKilled, result?.writes.isEmpty != false || view.hasGuessed { view.abandon(.final(.scriptError(Procedure.killedText))) }
-            guard view.hasGuessed, view.failure == nil else { return ran(result, view, attempt) }
+            guard view.hasGuessed else { return ran(result, view, attempt) }
             view.findGuessed { [self] in run(on: view, attempt) }
         }
     }
@@ -267,8 +269,8 @@ final class CrossShardCommand: CoordinatedTask {
             guard !isOver else { return finish(.behindSilentShard) }
             coordinator.links.check(shards) { [self] failure in if let failure { finish(failure) } else { beginAttempt() } }
         case .again(let reply):
-            // A leader refuses a prepare that may not wait for a script. A lock waits there.
-            if case .failed(.busy) = reply, mayWrite { conflictCount = max(conflictCount, 1) }
+
+            if case .failed(.busy) = reply, mayWrite { hasMetScript = true }
             // A command that has spent its time in a queue still gets that of a hand-over.
             let since: Instant = firstRefusedAt ?? coordinator.clock.now()
             firstRefusedAt = since

@@ -8,7 +8,8 @@ import Sharding
 /// The shards as one attempt of a command reads them. It remembers what it has found, so that the prepares or a last read can check it.
 ///
 /// A script may name its keys only as it runs, and each would cost a round trip. So after a few misses the view takes missing keys for absent,
-/// and collects them. Such a *dry run* is thrown away: the keys are fetched together, and the script runs again.
+/// and collects them. Such a *dry run* is thrown away: the keys are fetched together, and the script runs again. A dry run may take branches
+/// that no real run takes. So nothing that it asks for can fail the command, or become a condition.
 final class CrossShardView: CrossShardRows {
     private struct Found {
         let key: Key
@@ -35,14 +36,17 @@ final class CrossShardView: CrossShardRows {
     private static let dryRunsMax: Int = 6
     private static let guessesMax: Int = 65_536
     private static let keysAtOnce: Int = 4096
+    /// One locked key makes its shard refuse a whole read. Halving finds it, at the cost of this many refusals in all.
+    private static let refusalsMax: Int = 24
 
     private(set) var failure: Setback?
-    /// The keys that the command has asked for, also in vain.
+    /// The failure ends the command, whatever has been read when it came.
+    private var isAbandoned: Bool = false
+    /// The keys that the command has asked for, also in vain. Those of dry runs do not count.
     private(set) var wantedKeys: Set<Key> = []
     /// The keys that the present run has taken for absent.
     private var guessed: [Key] = []
-    /// The keys that were fetched in advance, and that no run has asked for since.
-    private var unused: Set<Key> = []
+    private var refusalsLeft: Int = refusalsMax
     private var missCount: Int = 0
     private var dryRunsLeft: Int
     /// Answers that a further run need not ask for again.
@@ -82,6 +86,8 @@ final class CrossShardView: CrossShardRows {
 
     /// Ends the read that is under way, and refuses all later ones.
     func abandon(_ setback: Setback) {
+        guard !isAbandoned else { return }
+        if case .final = setback { isAbandoned = true }
         failure = setback
         open.take()?.orElse()
     }
@@ -89,46 +95,57 @@ final class CrossShardView: CrossShardRows {
     // MARK: Reading rows
 
     func find(_ keys: [Key], completion: @escaping ([CrossShardRow]?) -> Void) {
+        guard failure == nil else { return completion(nil) }
+        if !hasGuessed { wantedKeys.formUnion(keys) }
         let missing: [Key] = keys.filter { byKey[$0] == nil }
         if !missing.isEmpty { missCount += 1 }
-        guard missing.isEmpty || missCount <= Self.freeMissCount || dryRunsLeft == 0 || failure != nil else {
-            guessed += missing
-            unused.subtract(keys)
-            let time: UInt64 = shards.values.map(\.moment.time).max() ?? 0
-            return completion(
-                guessed.count > Self.guessesMax
-                    ? nil : keys.map { byKey[$0]?.shown ?? CrossShardRow(row: nil, time: time, elements: nil, isGuess: true) })
+        guard !missing.isEmpty, missCount > Self.freeMissCount, dryRunsLeft > 0 else {
+            return fetch(keys) { [self] in completion(failure == nil ? keys.compactMap { byKey[$0]?.shown } : nil) }
         }
-        unused.subtract(keys)
-        fetch(keys) { [self] in completion(failure == nil ? keys.compactMap { byKey[$0]?.shown } : nil) }
+        guessed += missing
+        guard guessed.count <= Self.guessesMax else { return completion(nil) }
+        let time: UInt64 = shards.values.map(\.moment.time).max() ?? 0
+        completion(keys.map { byKey[$0]?.shown ?? CrossShardRow(row: nil, time: time, elements: nil, isGuess: true) })
     }
 
-    /// Fetches rows before a run. It may not need the probable ones, so a shard that lacks them or is silent is not asked.
+    /// Fetches rows before a run.
     func find(_ keys: [Key], andProbably probable: [Key], then: @escaping () -> Void) {
-        let reachable: [Key] = probable.filter { byKey[$0] == nil && layout.holder(of: $0).map(links.isSilent) == false }
-        unused.formUnion(reachable)
-        fetch(keys + reachable.prefix(Self.keysAtOnce)) { [self] in
-            guard failure == nil, reachable.count > Self.keysAtOnce else { return then() }
-            find([], andProbably: Array(reachable.dropFirst(Self.keysAtOnce)), then: then)
-        }
+        wantedKeys.formUnion(keys)
+        fetch(keys) { [self] in failure == nil ? prefetch(probable, then: then) : then() }
     }
 
-    /// Fetches what a dry run has lacked.
+    /// Ends a dry run, and fetches what it has lacked.
     func findGuessed(then: @escaping () -> Void) {
+        if !isAbandoned { failure = nil }
         let keys: [Key] = exchange(&guessed, with: [])
-        find([], andProbably: keys) { [self] in
-            // The next run has to ask for a key that can't be fetched, and so fails if it needs it.
+        prefetch(keys) { [self] in
+            // Without dry runs, the next run asks for a key that can't be fetched, and fails if it needs it.
             dryRunsLeft = keys.count > 1 && keys.allSatisfy { byKey[$0] != nil } ? dryRunsLeft - 1 : dryRunsLeft / 4
             then()
         }
     }
 
-    /// A key that no run has used is no condition, and its shard need not take part.
+    /// Fetches those of the keys that can be had.
+    private func prefetch(_ keys: [Key], then: @escaping () -> Void) {
+        let wanted: [Key] = keys.filter { byKey[$0] == nil && layout.holder(of: $0).map(links.isSilent) == false }
+        guard !wanted.isEmpty, failure == nil, refusalsLeft > 0, byteCount <= Self.bytesMax / 2 else { return then() }
+        let inHalves: () -> Void = { [self] in
+            prefetch(Array(wanted.prefix(wanted.count / 2))) { [self] in prefetch(Array(wanted.dropFirst(wanted.count / 2)), then: then) }
+        }
+        guard wanted.count <= Self.keysAtOnce else { return inHalves() }
+        fetch(wanted) { [self] in
+            guard failure != nil, !isAbandoned else { return then() }
+            failure = nil
+            refusalsLeft -= 1
+            if wanted.count > 1 { inHalves() } else { then() }
+        }
+    }
+
+    /// A key that the last run has not used is no condition, and its shard need not take part.
     func forgetUnused() {
-        guard !unused.isEmpty else { return }
-        wantedKeys.subtract(unused)
+        guard !byKey.keys.allSatisfy(wantedKeys.contains) else { return }
         for (name, shard) in shards {
-            let used: [Found] = shard.found.filter { !unused.contains($0.key) }
+            let used: [Found] = shard.found.filter { wantedKeys.contains($0.key) }
             let isNeeded: Bool = !used.isEmpty || shard.found.isEmpty || shard.preconditions != Preconditions(time: shard.moment.time)
             if isNeeded { shards[name]?.found = used } else { shards[name] = nil }
         }
@@ -137,7 +154,6 @@ final class CrossShardView: CrossShardRows {
     private func fetch(_ keys: [Key], then: @escaping () -> Void) {
         var seen: Set<Key> = []
         let missing: [Key] = keys.filter { byKey[$0] == nil && seen.insert($0).inserted }
-        wantedKeys.formUnion(missing)
         guard let grouped = grouped(missing), failure == nil else { return then() }
         let inHalves: () -> Void = { [self] in
             guard case .final(let reply)? = failure, reply.isTooLarge, missing.count > 1, byteCount <= Self.bytesMax else { return then() }
@@ -172,6 +188,12 @@ final class CrossShardView: CrossShardRows {
 
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
         if let known = answers[query] { return completion(failure == nil ? known : nil) }
+        switch query {
+        case .elements: break
+        // The real run has begun this scan.
+        case .scan where listsKeys: break
+        default: guard !hasGuessed else { return completion(nil) }
+        }
         fetchAnswer(query) { [self] outcome in
             if dryRunsLeft > 0 { answers[query] = outcome }
             completion(outcome)
@@ -201,7 +223,7 @@ final class CrossShardView: CrossShardRows {
         case .scan(let cursor, let count, let pattern, let kind, let database):
             scan(
                 from: ScanCursor(rawValue: cursor), count: count,
-                { .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database) },
+                { .scan(after: $0, count: $1, pattern: pattern, kind: kind, in: database) },
                 completion)
         case .randomKey(let seed, _):
             list(query, in: layout.ranges) { outcomes in
@@ -227,12 +249,12 @@ final class CrossShardView: CrossShardRows {
     /// A page goes on into the next shard, as it would if there were only one. The keys of a shard that has not got them yet come with those of
     /// its source.
     private func scan(
-        from start: ScanCursor, count: Int, found: [Key] = [], _ page: @escaping (UInt64) -> Query,
+        from start: ScanCursor, count: Int, found: [Key] = [], _ page: @escaping (_ after: UInt64, _ count: Int) -> Query,
         _ completion: @escaping (Outcome?) -> Void
     ) {
         guard let step = ScanStep(at: start, in: layout.cluster) else { return completion(.page(next: 0, keys: found)) }
         let name: String = layout.cluster.shards[step.ordinal].name
-        list(page(step.after), in: layout.ranges.filter { $0.key == name }) { [self] outcomes in
+        list(page(step.after, count - found.count), in: layout.ranges.filter { $0.key == name }) { [self] outcomes in
             guard let outcomes else { return completion(nil) }
             var next: UInt64 = 0
             var keys: [Key] = found
@@ -271,8 +293,9 @@ final class CrossShardView: CrossShardRows {
     /// Returns false if an earlier read has had another answer.
     private func recordDigest(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String) -> Bool {
         let digest: UInt64? = outcome.map(Preconditions.digest)
-        defer { shards[shard]?.preconditions[keyPath: precondition] = digest }
-        return shards[shard]?.preconditions[keyPath: precondition] ?? digest == digest
+        guard shards[shard]?.preconditions[keyPath: precondition] ?? digest == digest else { return false }
+        shards[shard]?.preconditions[keyPath: precondition] = digest
+        return true
     }
 
     private func grouped(_ keys: [Key]) -> [String: [Key]]? {

@@ -6,6 +6,13 @@ import Sharding
 /// expire together with the locked one.
 struct LostShard {
     private static let copy: String = "return redis.call('INCRBY', KEYS[1], redis.call('GET', ARGV[1]))"
+    /// All its keys exist. A dry run takes some for absent, and so asks for the locked key and for the lost shard.
+    private static let lookUp: String = """
+        for i = 1, 5 do
+            if not redis.call('GET', 'b:present:' .. i) then return redis.call('MGET', 'a:locked', 'c') end
+        end
+        return 1
+        """
 
     private let check: ProgressCheck
 
@@ -18,6 +25,7 @@ struct LostShard {
         let windows: [String] = (0..<6).map { "a:window:\($0)" }
         let words: [String] = (["a:locked"] + windows).flatMap { [$0, "0"] }
         try connection.demand(Request(keyless: ["MSETEX", "\(words.count / 2)"] + words + ["PX", "9000"]), by: director)
+        try connection.demand(Request(keyless: ["MSET"] + (1...5).flatMap { ["b:present:\($0)", "1"] }), by: director)
         simulation.network.lostShard = simulation.cluster.shards[2].id
         // Each node finds out that the shard is silent.
         for node in check.nodes {
@@ -27,6 +35,9 @@ struct LostShard {
         try director.sleep(simulation.cluster.settings.requestTimeout + .milliseconds(1000))
         let end: Instant = director.now + .milliseconds(Int64(milliseconds))
         for node in check.nodes { startClients(at: node, until: end) }
+        check.repeating("cache", at: check.nodes[2], until: end) { program, connection, _ in
+            try connection.demand(Request(script: Self.lookUp, keys: ["a"]), by: program)
+        }
         for key in windows {
             check.repeating("counter", at: check.nodes[1], until: end) { [check] program, connection, _ in
                 try connection.demand(Self.increments(of: key, "b:\(key)"), within: check.promptly * 2, by: program)
