@@ -1,17 +1,17 @@
-import Paxos
-import Sharding
+package import Paxos
+package import Sharding
 
 /// The shards and the map, in the order in which this process learnt of them. A group keeps its ordinal and its event loop, since leases and storage
 /// completions refer to them. A router has its own ordinals, in key order.
-struct NodeGroups: Sendable {
-    private(set) var cluster: ClusterDescription
-    private(set) var all: [ShardDescription]
+package struct NodeGroups: Sendable {
+    package private(set) var cluster: ClusterDescription
+    package private(set) var all: [ShardDescription]
     /// The event loop of each.
     private(set) var owners: [Int]
-    private(set) var ordinals: [ShardID: Int]
+    package private(set) var ordinals: [ShardID: Int]
     let loopCount: Int
 
-    init(_ cluster: ClusterDescription, _ placement: LoopPlacement) {
+    package init(_ cluster: ClusterDescription, _ placement: LoopPlacement) {
         self.cluster = cluster
         all = cluster.shards + [cluster.map]
         owners = placement.owners + [LoopPlacement.first]
@@ -20,7 +20,7 @@ struct NodeGroups: Sendable {
     }
 
     /// A shard that `next` has removed keeps its ordinal.
-    mutating func use(_ next: ClusterDescription) {
+    package mutating func use(_ next: ClusterDescription) {
         cluster = next
         for group in next.shards + [next.map] {
             if let ordinal = ordinals[group.id] {
@@ -33,6 +33,8 @@ struct NodeGroups: Sendable {
             }
         }
     }
+
+    func isRemoved(_ ordinal: Int) -> Bool { cluster.removedShards.contains { $0.id == all[ordinal].id } }
 
     func ordinal(_ id: ShardID) -> Int {
         guard let ordinal = ordinals[id] else { fatalError("invariant violated: a node knows a group before it routes to it") }

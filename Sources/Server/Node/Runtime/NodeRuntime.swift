@@ -18,6 +18,7 @@ final class NodeRuntime {
     let localCommands: LocalCommands
     private let mailbox: StorageMailbox
     private let shards: NodeShards
+    private let replicas: LoopReplicas
     let host: ShardHost
     /// Nil on all loops but the first.
     private let ports: (peers: PeerTransport, clients: GatewayServer)?
@@ -33,7 +34,8 @@ final class NodeRuntime {
         sentinel = isFirst ? SentinelWatch(node: node.id, shards: shards, log: log) : nil
         shards.transport = transport
         shards.roleStatus = roleStatus
-        host = ShardHost(parts, shards: shards)
+        replicas = LoopReplicas(parts, shards: shards)
+        host = replicas.makeHost()
         describer = StatusSource(parts, shards: shards)
         let router = Router(
             cluster: cluster, shards: host.executors, describer: describer, random: { UInt64.random(in: .min ... .max) },
@@ -41,15 +43,13 @@ final class NodeRuntime {
                 wallMilliseconds: { WallClock.microseconds() / 1000 },
                 now: { BootClock.now },
                 later: { time, body in eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(time.nanoseconds), body) }))
-        router.host = host
         router.coordinate(with: parts.scripts.crossShardPort(on: eventLoop))
-        router.map = host.executor(ClusterDescription.mapID)
-        shards.router = router
+        host.attach(router)
         let gateway = Gateway(
             loop: loop, shared: shared, service: router, address: node.listening(for: node.client), version: Version.text,
             wallClockMicroseconds: WallClock.microseconds, scriptEngine: parts.scripts, broadcast: { shards.broadcast($0) })
         gateway.clusterFile = parts.fileText
-        shards.gateway = gateway
+        shards.table.gateway = gateway
         ports = transport.map { ($0, GatewayServer(gateway, group: group, encryption: parts.encryption) { log.warning("clients: \($0)") }) }
         localCommands = LocalCommands(router)
         mailbox = parts.mailboxes[loop.index]
@@ -108,15 +108,9 @@ final class NodeRuntime {
     /// The first phase of a configuration change. No command is routed to the new shards yet.
     func prepare(_ groups: NodeGroups, fileText: String) {
         ports?.peers.usePeers(of: groups.cluster)
-        host.use(groups)
+        host.prepare(groups)
         // From now on the status names the new nodes, and they may fetch the file.
         gateway.clusterFile = fileText
-    }
-
-    /// The second phase, once all loops have finished the first.
-    func route() {
-        shards.router?.use(shards.groups.cluster, shards: host.executors)
-        gateway.shardsChanged()
     }
 
     /// For the first loop. Moves those ports whose addresses differ.
@@ -145,7 +139,7 @@ final class NodeRuntime {
     func stop() -> EventLoopFuture<Void> {
         sentinel?.stop()
         mailbox.close()
-        host.stop()
+        replicas.stop()
         localCommands.stop()
         return ports?.peers.stop() ?? loop.eventLoop.makeSucceededVoidFuture()
     }

@@ -106,7 +106,7 @@ final class NodeRuntimeHandle: Sendable {
             guard case .refused(let text) = reply else { continue }
             NodeLog.of(next.all[ordinal].name, parts.log).error("has no replica here until decree apply runs again: \(text)")
         }
-        await onEveryLoop { $0.route() }
+        await onEveryLoop { $0.host.route() }
         groups.withLock { $0 = next }
         parts.disk.use(shardNames: cluster.shards.map(\.name))
     }

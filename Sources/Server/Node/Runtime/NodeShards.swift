@@ -12,18 +12,8 @@ import Transport
 final class NodeShards: LoopMember {
     let loop: Loop
     let members: PerLoop<NodeShards>
-    private(set) var groups: NodeGroups
+    let table: GroupTable
     private let mailbox: StorageMailbox
-    /// This loop's executor for each group.
-    var executors: [any CommandExecutor] = []
-    private var replicated: [ShardServer?] = []
-    /// A shard that had no replica here at first stays known, since it may still wait for answers.
-    private var remote: [RemoteShard?] = []
-    /// The transport reports only changes, and a replica may be added later.
-    private var nodesWithStreams: [NodeID]?
-    /// Receives the events that belong to no shard.
-    weak var gateway: Gateway?
-    weak var router: Router?
     weak var host: ShardHost?
     /// Only the first loop has these.
     unowned var transport: PeerTransport?
@@ -33,78 +23,60 @@ final class NodeShards: LoopMember {
     init(_ parts: NodeParts, loop: Loop, members: PerLoop<NodeShards>) {
         self.loop = loop
         self.members = members
-        groups = parts.groups
+        table = GroupTable(parts.groups, loopIndex: loop.index)
         mailbox = parts.mailboxes[loop.index]
-        use(groups)
         members.add(self, on: loop)
     }
 
-    func use(_ next: NodeGroups) {
-        groups = next
-        replicated += repeatElement(nil, count: next.all.count - replicated.count)
-        remote += repeatElement(nil, count: next.all.count - remote.count)
-    }
+    var groups: NodeGroups { table.groups }
+    var owners: [Int] { table.groups.owners }
+    /// Receives the events that belong to no shard.
+    var gateway: Gateway? { table.gateway }
+    var router: Router? { table.router }
 
-    var owners: [Int] { groups.owners }
-
-    func owns(_ ordinal: Int) -> Bool { owners[ordinal] == loop.index }
+    func owns(_ ordinal: Int) -> Bool { table.owns(ordinal) }
 
     /// Those with a replica here.
-    var servers: [ShardServer] { replicated.compactMap(\.self) }
+    var servers: [ShardServer] { table.servers.compactMap(\.self) }
 
-    func load(_ ordinal: Int) -> ShardLoad { replicated[ordinal]?.load ?? remote[ordinal]?.load ?? .none }
+    func load(_ ordinal: Int) -> ShardLoad { table.servers[ordinal]?.load ?? table.remotes[ordinal]?.load ?? .none }
 
-    func server(_ ordinal: Int) -> ShardServer? { replicated[ordinal] }
-    func remote(_ ordinal: Int) -> RemoteShard? { remote[ordinal] }
-
-    /// Storage may already have completions for the server. The server gets them with its first piece of work.
-    func set(_ server: ShardServer?, at ordinal: Int) {
-        replicated[ordinal] = server
-        if let nodesWithStreams { server?.streamsChanged(with: nodesWithStreams) }
-    }
+    func server(_ ordinal: Int) -> ShardServer? { table.servers[ordinal] }
+    func remote(_ ordinal: Int) -> RemoteShard? { table.remotes[ordinal] }
 
     /// The storage of a removed replica is closed.
     func isClosed(_ ordinal: Int) { mailbox.discard(ordinal) }
 
-    func set(_ shard: RemoteShard, at ordinal: Int) { remote[ordinal] = shard }
-
     func deliver() {
-        for (ordinal, event) in mailbox.take(for: { replicated[$0] != nil }) { replicated[ordinal]?.completed(event) }
+        for (ordinal, event) in mailbox.take(for: { table.servers[$0] != nil }) { table.servers[ordinal]?.completed(event) }
     }
 
     func perform(_ ordinal: Int, _ work: (ShardServer) -> Void) {
         deliver()
-        guard let server = replicated[ordinal] else { return }
+        guard let server = table.servers[ordinal] else { return }
         work(server)
         if mailbox.expect(server.awaited, of: ordinal) { deliver() }
     }
 
     /// A message for a shard that the cluster file does not have is dropped.
     func received(_ envelope: Envelope, _ shard: ShardID) {
-        guard let ordinal = groups.ordinals[shard] else { return }
+        guard let ordinal = table.groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(envelope, shard) } }
         loop.takePosted()
-        guard replicated[ordinal] == nil else { return perform(ordinal) { $0.received(envelope) } }
-        // A new group begins once all other nodes say that they have no replica. A removed one must not begin again.
-        if !groups.cluster.removedShards.contains(where: { $0.id == shard }) { remote[ordinal]?.received(envelope) }
+        table.dispatch(envelope, ordinal) { perform(ordinal) { $0.received(envelope) } }
     }
 
     func received(_ message: ServiceMessage, from node: NodeID, _ shard: ShardID) {
-        guard let ordinal = groups.ordinals[shard] else { return }
+        guard let ordinal = table.groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(message, from: node, shard) } }
         loop.takePosted()
-        if replicated[ordinal] == nil {
-            remote[ordinal]?.received(message, from: node)
-        } else {
-            remote[ordinal]?.takeAnswer(message, from: node)
-            perform(ordinal) { $0.received(message, from: node) }
-        }
+        table.dispatch(message, from: node, ordinal) { perform(ordinal) { $0.received(message, from: node) } }
     }
 
     func streamsChanged(with nodes: [NodeID]) {
         gateway?.scripts.streamsChanged(with: nodes)
         onEveryLoop { shards in
-            shards.nodesWithStreams = nodes
+            shards.table.nodesWithStreams = nodes
             for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamsChanged(with: nodes) } }
         }
     }

@@ -149,7 +149,7 @@ final class NodeStorage: Sendable {
     private static func hasReplica(of shard: ShardDescription, _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription)
         -> Bool
     {
-        cluster.nodes(of: shard).contains(node.id) || ReplicaPaths.isReplica("\(directory)/\(shard.folder)")
+        ShardHost.opensAtStart(shard, of: cluster, at: node.id, isOnDisk: ReplicaPaths.isReplica("\(directory)/\(shard.folder)"))
     }
 
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
@@ -166,15 +166,15 @@ final class NodeStorage: Sendable {
 
     /// Opens an empty replica. Calls `completion` on another thread.
     func addReplica(
-        ofShard ordinal: Int, of groups: NodeGroups, isWitness: Bool?,
-        completion: @escaping @Sendable (Result<OpenReplica, StorageError>) -> Void
+        ofShard ordinal: Int, of groups: NodeGroups, isWitness: Bool,
+        completion: @escaping @Sendable (Result<Void, StorageError>) -> Void
     ) {
         changes.async { [self] in
             let queues = threads.makeQueues()
             do throws(StorageError) {
                 let replica = try opener.open(ordinal, of: groups, queues, isWitness: isWitness)
                 replicas.withLock { $0[ordinal] = replica }
-                completion(.success(replica.files))
+                completion(.success(()))
             } catch {
                 queues.stop()
                 completion(.failure(error))

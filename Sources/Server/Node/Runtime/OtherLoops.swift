@@ -5,6 +5,17 @@ import Replica
 import ShardState
 import Transport
 
+extension NodeShards: OtherLoopsPort {
+    func makeProxy(_ ordinal: Int) -> any CommandExecutor { ShardOnOtherLoop(ordinal, from: self) }
+
+    func askOwner(
+        of ordinal: Int, _ work: @escaping @Sendable (ShardHost, @escaping (AdministrationReply) -> Void) -> Void,
+        completion: @escaping (AdministrationReply) -> Void
+    ) {
+        ask(owners[ordinal], { owner, answer in if let host = owner.host { work(host, answer) } }, completion: completion)
+    }
+}
+
 /// A router's proxy for a shard that another event loop owns. Commands reach the shard in order.
 final class ShardOnOtherLoop: CommandExecutor {
     private let ordinal: Int
@@ -26,7 +37,7 @@ final class ShardOnOtherLoop: CommandExecutor {
         let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)
         loop.post(to: owner) { [members = shards.members, origin = loop.index, owner, ordinal] in
             let there = members[owner]
-            let executor = there.executors[ordinal]
+            let executor = there.table.executors[ordinal]
             executor.execute(command, isLocal: isLocal, connection: connection) {
                 [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasTable] reply in
                 loop.post(to: origin) {
@@ -47,7 +58,7 @@ final class ShardOnOtherLoop: CommandExecutor {
     func reportChanges(_ isWanted: Bool) {}
 
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
-        shards.ask(owner, { [ordinal] in $0.executors[ordinal].administer(task, completion: $1) }, completion: completion)
+        shards.ask(owner, { [ordinal] in $0.table.executors[ordinal].administer(task, completion: $1) }, completion: completion)
     }
 }
 

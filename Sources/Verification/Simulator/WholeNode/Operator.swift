@@ -128,7 +128,7 @@ final class Operator {
         try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty && merge == nil ? .zero : whole.furtherSplitTime) {
             let isDone = try program.now >= end || advance(&changes, try status(), record)
             // It does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
-            return isDone && move.map { ordinal in leaving.allSatisfy { $0.life?.host?.hasReplica(ordinal) == false } } ?? true
+            return isDone && move.map { ordinal in leaving.allSatisfy { $0.life?.opensAtStart(ordinal) == false } } ?? true
         }
         for thread in stalled { thread.isStalled = false }
         record.finish()

@@ -11,10 +11,7 @@ final class RemoteLife {
     private var isIterationRequested = false
     private var wakeNumber = 0
 
-    init(_ life: NodeLife, settings: ShardServer.Settings) {
-        self.life = life
-        shard = RemoteShard(settings: settings, network: self, timing: self)
-    }
+    init(_ life: NodeLife) { self.life = life }
 
     private func perform(at instant: Instant, _ body: @escaping (RemoteLife) -> Void) {
         life.simulation.agenda.add(at: instant) { [weak self] in

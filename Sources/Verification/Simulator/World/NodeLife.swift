@@ -1,4 +1,5 @@
 import FaultVFS
+import Node
 import Paxos
 import Replica
 import Routing
@@ -60,14 +61,19 @@ final class NodeLife {
         try files.makeDirectory("/node")
         let cacheBudget = simulation.limits.cacheBytes.map(CacheBudget.init)
         medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: cacheBudget)
-        if simulation.options.isWholeNode { host = SimulatedHost(self) }
         for ordinal in simulation.cluster.shards.indices {
             shards.append(ShardLife(life: self, ordinal: ordinal))
-            if host?.hasReplica(ordinal) ?? true { try open(ordinal) }
+            if !simulation.options.isWholeNode {
+                try open(ordinal)
+                shards[ordinal].startServerWithoutHost()
+            } else if opensAtStart(ordinal) {
+                try open(ordinal)
+            }
         }
+        if simulation.options.isWholeNode { host = SimulatedHost(self) }
         let map = simulation.map(at: node.id)
         let router = Router(
-            cluster: map, shards: host?.executors ?? shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),
+            cluster: map, shards: host?.shards.executors ?? shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),
             random: { [unowned node] in node.random.next() },
             clock: RouterClock(
                 wallMilliseconds: { [unowned node] in UInt64(clamping: node.wallClockMicroseconds / 1000) },
@@ -77,11 +83,25 @@ final class NodeLife {
         host?.start(router)
     }
 
+    /// Whether a start of a whole node with its present map and disk opens this replica.
+    func opensAtStart(_ ordinal: Int) -> Bool {
+        let map: ClusterDescription = simulation.map(at: node.id)
+        guard let group = simulation.group(ordinal, in: map) else { return false }
+        let files: [String] = node.disk.names(in: simulation.directory(ofShard: ordinal))
+        return ShardHost.opensAtStart(group, of: map, at: node.id, isOnDisk: !files.isEmpty)
+    }
+
+    var groupSettings: Paxos.Settings {
+        var settings: Paxos.Settings = simulation.limits.group
+        settings.supportedLevel = node.supportedLevel
+        return settings
+    }
+
+    /// Opens a replica's files.
     func open(_ ordinal: Int) throws(StorageError) {
         guard let medium else { preconditionFailure("a replica is opened once the process has its file system") }
-        if host != nil, node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty { node.hasAllFiles = false }
+        if simulation.options.isWholeNode, node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty { node.hasAllFiles = false }
         try shards[ordinal].open(medium, reports.handlers(shard: ordinal))
-        shards[ordinal].server.shard = { [weak self] in self?.anyRouter?.plainShard($0) }
     }
 
     /// Closes a replica, and deletes its files.

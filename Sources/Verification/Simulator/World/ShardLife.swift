@@ -1,6 +1,5 @@
 import Commands
 import FaultVFS
-import Gateway
 import Node
 import Paxos
 import Replica
@@ -64,22 +63,6 @@ final class ShardLife {
         return openServer
     }
 
-    /// A whole node takes the shard's description from its own map.
-    var settings: ShardServer.Settings {
-        var group = simulation.limits.group
-        group.supportedLevel = node.supportedLevel
-        let map = simulation.map(at: node.id)
-        let shard =
-            simulation.options.isWholeNode
-            ? simulation.group(ordinal, in: map) ?? map.removedShards.first { $0.id == description.id } ?? description : description
-        let hasRange = simulation.options.movesKeys || simulation.options.isWholeNode && shard.id != ClusterDescription.mapID
-        let firstRange = hasRange ? (simulation.options.isWholeNode ? map : simulation.cluster).history.firstRange(of: shard) : nil
-        return ShardServer.Settings(
-            shard: shard, node: node.id, nodes: simulation.cluster.nodes.map(\.id), cluster: simulation.cluster.settings, group: group,
-            limits: simulation.limits.shard, receivers: map.history.receivers(of: shard), target: map.history.target(of: shard),
-            firstRange: firstRange)
-    }
-
     func open(_ medium: StorageMedium, _ handlers: StorageHandlers) throws(StorageError) {
         let ledgerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.ledgerDelay) }
         let tableThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
@@ -116,17 +99,33 @@ final class ShardLife {
         self.stores = stores
         self.writerThread = writerThread
         threads = [ledgerThread, tableThread, writerThread, snapshotThread, readerThread]
+    }
+
+    /// A whole node's `ShardHost` makes the settings and connects the server. Other runs do that here.
+    func startServerWithoutHost() {
+        let history: ShardHistory = simulation.map(at: node.id).history
+        let cluster: ClusterDescription = simulation.cluster
+        let settings: ShardServer.Settings = ShardServer.Settings(
+            shard: description, node: node.id, nodes: cluster.nodes.map(\.id), cluster: cluster.settings, group: life.groupSettings,
+            limits: simulation.limits.shard, receivers: history.receivers(of: description), target: history.target(of: description),
+            firstRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
+        startServer(settings, procedures: self)?.shard = { [weak life] in life?.anyRouter?.plainShard($0) }
+    }
+
+    /// Nil unless the files are open.
+    func startServer(_ settings: ShardServer.Settings, procedures: @autoclosure () -> any ProcedurePort) -> ShardServer? {
+        guard let stores else { return nil }
         let server = ShardServer(
             settings: settings, recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo,
             aloneSince: node.lastLifeEndedAt, ledger: self, table: self, snapshots: self,
-            procedures: life.host?.procedurePort(settings) ?? self, network: self, timing: self, client: ShardClients.init,
+            procedures: procedures(), network: self, timing: self, client: ShardClients.init,
             elections: life.elections, leases: node.supportedLevel > .v1 ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice { simulation.leads(ballot, knowing: self.server.report.chosenUpTo, shard: ordinal) }
             simulation.note("\(label) \(notice)")
         }
-        if description.id != ClusterDescription.mapID { server.onChanges = { [weak life] in life?.host?.front.gateway?.changed($0) } }
         openServer = server
+        return server
     }
 
     /// Nil if the file can't be read at the moment.
@@ -192,7 +191,6 @@ final class ShardLife {
 
     func received(_ envelope: Envelope) {
         idleIterations = 0
-        guard openServer != nil else { return life.host?.received(envelope, ordinal: ordinal) ?? () }
         // Before the group exists, other nodes have no replica of it.
         if life.host == nil, simulation.votes[ordinal].configurations.isEmpty, !simulation.cluster.nodes(of: description).contains(node.id)
         {
@@ -209,8 +207,7 @@ final class ShardLife {
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
         idleIterations = 0
-        life.host?.received(message, from: sender, ordinal: ordinal)
-        openServer?.received(message, from: sender)
+        server.received(message, from: sender)
     }
 
     func fetchStorageWork() { for thread in threads { thread.fetch() } }

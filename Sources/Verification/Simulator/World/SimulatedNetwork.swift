@@ -267,8 +267,14 @@ final class SimulatedNetwork {
 extension NodeLife {
     fileprivate func received(_ section: Section, from sender: NodeID) {
         switch section {
-        case .envelope(let envelope, let id): shards.first { $0.description.id == id }?.received(envelope)
-        case .service(let message, let id): shards.first { $0.description.id == id }?.received(message, from: sender)
+        case .envelope(let envelope, let id):
+            if let host { host.received(envelope, id) } else { shards.first { $0.description.id == id }?.received(envelope) }
+        case .service(let message, let id):
+            if let host {
+                host.received(message, from: sender, id)
+            } else {
+                shards.first { $0.description.id == id }?.received(message, from: sender)
+            }
         case .node(let message): received(message, from: sender)
         case .broadcast(let message): host?.front.gateway?.received(message)
         case .link: break

@@ -1,0 +1,57 @@
+package import Gateway
+package import Paxos
+import Replica
+import Routing
+package import ShardState
+
+/// The executor, server and remote shard of each group on one event loop, by the ordinals of `NodeGroups`. `ShardHost` changes the table.
+/// Confined to that loop.
+package final class GroupTable {
+    package private(set) var groups: NodeGroups
+    private let loopIndex: Int
+    var executors: [any CommandExecutor] = []
+    private(set) var servers: [ShardServer?] = []
+    /// A remote shard stays after a replica has come, since it may still wait for answers.
+    var remotes: [RemoteShard?] = []
+    /// The transport reports only changes, and a replica may be added later.
+    package var nodesWithStreams: [NodeID]?
+    package weak var gateway: Gateway?
+    weak var router: Router?
+
+    package init(_ groups: NodeGroups, loopIndex: Int) {
+        self.groups = groups
+        self.loopIndex = loopIndex
+        use(groups)
+    }
+
+    func use(_ next: NodeGroups) {
+        groups = next
+        servers += repeatElement(nil, count: next.all.count - servers.count)
+        remotes += repeatElement(nil, count: next.all.count - remotes.count)
+    }
+
+    func owns(_ ordinal: Int) -> Bool { groups.owners[ordinal] == loopIndex }
+
+    /// Storage may already have completions for the server. The server gets them with its first piece of work.
+    func set(_ server: ShardServer?, at ordinal: Int) {
+        servers[ordinal] = server
+        if let nodesWithStreams { server?.streamsChanged(with: nodesWithStreams) }
+    }
+
+    /// Calls `toServer` if the group's replica has to get the envelope.
+    package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
+        guard servers[ordinal] == nil else { return toServer() }
+        // A new group begins once all other nodes say that they have no replica. A removed one must not begin again.
+        if !groups.isRemoved(ordinal) { remotes[ordinal]?.received(envelope) }
+    }
+
+    /// Calls `toServer` if the group's replica has to get the message.
+    package func dispatch(_ message: ServiceMessage, from node: NodeID, _ ordinal: Int, toServer: () -> Void) {
+        if servers[ordinal] == nil {
+            remotes[ordinal]?.received(message, from: node)
+        } else {
+            remotes[ordinal]?.takeAnswer(message, from: node)
+            toServer()
+        }
+    }
+}

@@ -1,0 +1,40 @@
+package import Paxos
+package import Replica
+package import Routing
+package import Sharding
+package import Storage
+
+/// What a `ShardHost` needs from its process: timers, files and the parts of a server. `LoopReplicas` implements it for a real node, and the
+/// simulator for a simulated one. Ordinals are those of `NodeGroups`. Completions run on the host's event loop.
+package protocol HostPort: AnyObject {
+    /// The clock that `after` follows.
+    var now: Instant { get }
+    func after(_ span: TimeSpan, _ body: @escaping () -> Void)
+
+    /// Nil unless the replica's files are open.
+    func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer?
+    func makeRemote(settings: ShardServer.Settings) -> RemoteShard
+    /// What the router gets for a server or a remote shard. The simulator wraps it, so that it ends with its process.
+    func executor(for shard: any CommandExecutor) -> any CommandExecutor
+    /// Runs `work` on the group's server, if there is one, after its pending storage completions.
+    func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void)
+
+    /// Opens the files of an empty replica.
+    func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
+    /// Stops the timers of a closed server, and deletes its files.
+    func removeReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Result<Void, StorageError>) -> Void)
+    /// Deletes the files of a shard that this process has never opened.
+    func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void)
+
+    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
+    func log(_ text: String, about shard: ShardDescription)
+}
+
+/// How a `ShardHost` reaches the groups that other event loops own.
+package protocol OtherLoopsPort: AnyObject {
+    func makeProxy(_ ordinal: Int) -> any CommandExecutor
+    /// Runs `work` on the loop that owns the group, and `completion` on the caller's loop.
+    func askOwner(
+        of ordinal: Int, _ work: @escaping @Sendable (ShardHost, @escaping (AdministrationReply) -> Void) -> Void,
+        completion: @escaping (AdministrationReply) -> Void)
+}

@@ -1,0 +1,140 @@
+import Logging
+import Loops
+import NIOCore
+import Paxos
+import Replica
+import Routing
+import Scripting
+import Sharding
+import Storage
+import Transport
+
+/// Connects one event loop's `ShardHost` to the node's files, timers, network and log. Confined to that loop.
+final class LoopReplicas {
+    private let parts: NodeParts
+    private let shards: NodeShards
+    private let network: any NetworkPort
+    private let eventLoop: any EventLoop
+    private let alarm: LoopAlarm
+    private let elections: ElectionLimiter
+    /// A node without a replica of it does not know the cluster's identity.
+    private let identifyingShard: ShardID?
+    /// The timings of the shards that have a replica here.
+    private var timings: [Int: LoopTiming] = [:]
+    private var remoteTimings: [LoopTiming] = []
+
+    /// The limit for the whole node. Each loop gets a share, but at least a few: one group without a quorum must not block all others.
+    private static let candidatesMax: Int = 32
+
+    init(_ parts: NodeParts, shards: NodeShards) {
+        self.parts = parts
+        self.shards = shards
+        network = shards.transport ?? TransportOnOtherLoop(from: shards)
+        elections = ElectionLimiter(candidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
+        eventLoop = shards.loop.eventLoop
+        alarm = LoopAlarm(eventLoop: eventLoop)
+        identifyingShard = parts.groups.cluster.history.identifyingShard
+        let now: Instant = BootClock.now
+        elections.started(within: now - parts.storage.lockedAt, at: now)
+        shards.heartbeats = shards.transport.map(makeHeartbeats)
+    }
+
+    func makeHost() -> ShardHost {
+        var limits: ShardLimits = ShardLimits()
+        limits.logTailSlots = parts.groups.cluster.settings.logSlots
+        let host: ShardHost = ShardHost(
+            node: parts.node.id, table: shards.table, groupSettings: Paxos.Settings(), limits: limits, port: self, otherLoops: shards)
+        shards.host = host
+        return host
+    }
+
+    func stop() {
+        alarm.stop()
+        for timing in Array(timings.values) + remoteTimings { timing.stop() }
+    }
+
+    private func makeHeartbeats(_ transport: PeerTransport) -> NodeHeartbeats {
+        NodeHeartbeats(
+            parts.leases, timing: LoopTiming(eventLoop: eventLoop, alarm: alarm),
+            send: { [unowned transport] in transport.send($0, to: $1) },
+            wake: { [unowned shards] ordinal in
+                shards.on(shards.owners[ordinal]) { owner in owner.perform(ordinal) { $0.endQuiescence() } }
+            })
+    }
+
+    /// The result may be called on any thread, and runs `completion` on this loop.
+    private func onLoop<Value: Sendable>(_ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
+        let bound: NIOLoopBound<(Value) -> Void> = NIOLoopBound(completion, eventLoop: eventLoop)
+        return { [eventLoop] value in eventLoop.execute { bound.value(value) } }
+    }
+}
+
+extension LoopReplicas: HostPort {
+    var now: Instant { Instant.zero + TimeSpan(nanoseconds: Int64(NIODeadline.now().uptimeNanoseconds)) }
+
+    func after(_ span: TimeSpan, _ body: @escaping () -> Void) {
+        eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(span.nanoseconds), body)
+    }
+
+    func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer? {
+        guard let replica = parts.storage.replica(ofShard: ordinal) else { return nil }
+        let timing: LoopTiming = LoopTiming(eventLoop: eventLoop, alarm: alarm)
+        timings[ordinal] = timing
+        let server: ShardServer = ShardServer(
+            settings: settings, recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
+            aloneSince: parts.storage.lockedAt, ledger: replica.ledger, table: replica.table, snapshots: replica.snapshots,
+            procedures: parts.scripts.port(for: settings.possibleKeys, on: eventLoop), network: network, timing: timing,
+            client: ShardClients.init, elections: elections, leases: parts.leases, ordinal: ordinal)
+        let log: Logger = NodeLog.of(settings.shard.name, parts.log)
+        let isIdentifying: Bool = settings.shard.id == identifyingShard
+        server.onNotice = { [unowned server, unowned shards] in
+            // `decree apply` asks several times a second, and gets the answers itself.
+            let level: Logger.Level = if case .membersWanted = $0 { .debug } else { .notice }
+            log.log(level: level, "\(NoticeText.of($0, shards.groups.cluster))")
+            if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
+            shards.rolesChanged()
+        }
+        if isIdentifying { shards.identifyCluster(by: server.genesisChecksum) }
+        server.onProblem = { [unowned shards] in log.error("\(NoticeText.of($0, shards.groups.cluster))") }
+        timing.endIteration = { [unowned shards] in shards.perform(ordinal) { $0.endIteration() } }
+        timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.woke() } }
+        return server
+    }
+
+    func makeRemote(settings: ShardServer.Settings) -> RemoteShard {
+        let timing: LoopTiming = LoopTiming(eventLoop: eventLoop, alarm: alarm)
+        remoteTimings.append(timing)
+        let shard: RemoteShard = RemoteShard(settings: settings, network: network, timing: timing)
+        timing.endIteration = { [unowned shard] in shard.endIteration() }
+        timing.woke = { [unowned shard] in shard.woke() }
+        return shard
+    }
+
+    func executor(for shard: any CommandExecutor) -> any CommandExecutor { shard }
+
+    func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) { shards.perform(ordinal, work) }
+
+    func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
+        parts.storage.addReplica(ofShard: ordinal, of: groups, isWitness: isWitness, completion: onLoop(completion))
+    }
+
+    func removeReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Result<Void, StorageError>) -> Void) {
+        timings.removeValue(forKey: ordinal)?.stop()
+        shards.rolesChanged()
+        let closed: @Sendable (Result<Void, StorageError>) -> Void = onLoop { [shards] result in
+            shards.isClosed(ordinal)
+            completion(result)
+        }
+        parts.storage.removeReplica(ofShard: ordinal, completion: closed)
+    }
+
+    func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void) {
+        parts.storage.removeFolder(of: shard, completion: onLoop(completion))
+    }
+
+    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
+        parts.requests.add(request, answer: onLoop(completion))
+    }
+
+    func log(_ text: String, about shard: ShardDescription) { NodeLog.of(shard.name, parts.log).notice("\(text)") }
+}

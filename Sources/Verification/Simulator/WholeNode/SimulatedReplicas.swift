@@ -1,0 +1,122 @@
+import Commands
+import Node
+import Paxos
+import Replica
+import Routing
+import Scripting
+import ShardState
+import Sharding
+import Storage
+
+/// Connects the production `ShardHost` to one simulated process: its disk, its timers and its network.
+final class SimulatedReplicas {
+    private unowned let life: NodeLife
+    private unowned let simulation: Simulation
+    private let table: GroupTable
+    private let front: SimulatedGateway
+    private var remotes: [RemoteLife] = []
+
+    init(_ life: NodeLife, table: GroupTable, front: SimulatedGateway) {
+        self.life = life
+        self.table = table
+        self.front = front
+        simulation = life.simulation
+    }
+
+    /// The process has ended.
+    func release() { for remote in remotes { remote.shard = nil } }
+
+    private var node: SimulatedNode { life.node }
+
+    /// The host numbers the groups as it learns of them. The simulation has one numbering for all nodes.
+    private func shardLife(of shard: ShardDescription) -> ShardLife { life.shards[simulation.ordinal(of: shard.id)] }
+
+    /// A real node opens and deletes files on another thread, while its event loop goes on.
+    private func afterDiskDelay(_ body: @escaping () -> Void) { after(node.random.span(node.ledgerDelay) * 4, body) }
+}
+
+extension SimulatedReplicas: HostPort {
+    var now: Instant { simulation.now }
+
+    func after(_ span: TimeSpan, _ body: @escaping () -> Void) { simulation.after(span) { [weak life] in life?.perform(body) } }
+
+    func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer? {
+        shardLife(of: settings.shard).startServer(settings, procedures: front.engine.port(for: settings.possibleKeys, on: front.loop))
+    }
+
+    func makeRemote(settings: ShardServer.Settings) -> RemoteShard {
+        let remote: RemoteLife = RemoteLife(life)
+        let shard: RemoteShard = RemoteShard(settings: settings, network: remote, timing: remote)
+        remote.shard = shard
+        remotes.append(remote)
+        return shard
+    }
+
+    func executor(for shard: any CommandExecutor) -> any CommandExecutor {
+        guard let server = shard as? ShardServer else { return WeakExecutor(shard) }
+        return WeakExecutor(server) { [weak shard = shardLife(of: server.settings.shard)] in shard?.tookCommand() }
+    }
+
+    func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) {
+        if let server = shardLife(of: table.groups.all[ordinal]).openServer { work(server) }
+    }
+
+    /// A failure of the disk ends the process, so the host never learns of one.
+    func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
+        afterDiskDelay { [weak self] in
+            guard let self else { return }
+            let shard: ShardLife = shardLife(of: groups.all[ordinal])
+            if isWitness != shard.isWitness { shard.check("witnesses: a new replica gets the wrong role") }
+            if node.createReplica({ () throws(StorageError) in try life.open(shard.ordinal) }) { completion(.success(())) }
+        }
+    }
+
+    func removeReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Result<Void, StorageError>) -> Void) {
+        life.remove(simulation.ordinal(of: groups.all[ordinal].id))
+        simulation.count("replica removed")
+        afterDiskDelay { completion(.success(())) }
+    }
+
+    func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void) {
+        node.removeReplica(simulation.ordinal(of: shard.id))
+        afterDiskDelay { completion(.success(())) }
+    }
+
+    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
+        completion(.refused("ERR a simulated node has no cluster file"))
+    }
+
+    func log(_ text: String, about shard: ShardDescription) { simulation.note("\(node.id)/\(shard.name) says: \(text)") }
+}
+
+/// Lets a shard end with its process. Its unanswered commands refer to the gateway, and so to the router.
+private final class WeakExecutor: CommandExecutor {
+    private weak var target: (any CommandExecutor)?
+    private let onCommand: () -> Void
+
+    init(_ target: (any CommandExecutor)?, onCommand: @escaping () -> Void = {}) {
+        self.target = target
+        self.onCommand = onCommand
+    }
+
+    func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        onCommand()
+        // In a real process the caller keeps a closed server alive, and gets this answer from it.
+        guard let target else { return completion(.failed(.replicaRemoved)) }
+        target.execute(command, isLocal: isLocal, connection: connection, completion: completion)
+    }
+
+    func answerAtOnce(_ command: Command) -> Outcome? {
+        onCommand()
+        return target?.answerAtOnce(command)
+    }
+
+    var featureLevel: UInt16 { target?.featureLevel ?? 0 }
+    var hasTable: Bool { target?.hasTable ?? false }
+    var waits: [Wait] { target?.waits ?? [] }
+
+    func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }
+    func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+        target?.administer(task, completion: completion)
+    }
+}
