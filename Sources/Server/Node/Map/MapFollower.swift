@@ -5,6 +5,7 @@ import Sharding
 import Transport
 
 /// Applies the map's changes to a running node, and answers operators' requests about the map. `run` handles one event at a time.
+/// `MapUpdate` and `MapAdoption` decide what to do with a map. This actor owns the files, the ports and the process.
 actor MapFollower {
     private(set) var configuration: NodeConfiguration
     let table: MapTable
@@ -63,15 +64,17 @@ actor MapFollower {
 
     /// Does nothing with a map that is no newer than the copy.
     func follow(_ map: ClusterMap) async throws(ExitFailure) {
-        if map.epoch > max(epoch, ClusterMap.firstEpoch) {
+        switch MapUpdate(map, atEpoch: epoch) {
+        case .adopt:
             let next = try configuration.changed(to: map.rows)
             try await adopt(next, map: map)
             parts.log.notice("runs with epoch \(map.epoch) of the map")
-        } else if map.epoch > epoch {
-            try keep(MapCopy(map: map, file: configuration.file.rows))
-        } else if var copy = configuration.copy, map.epoch == epoch, map.change == nil {
+        case .store: try keep(MapCopy(map: map, file: configuration.file.rows))
+        case .endChange:
+            guard var copy = configuration.copy else { break }
             copy.map.change = nil
             try keep(copy)
+        case .ignore: break
         }
         if map.epoch == epoch { failure = nil }
     }
@@ -145,7 +148,7 @@ actor MapFollower {
     private var hasNewSettings: Bool { started.needsRestart(for: configuration.cluster.withAccess(of: started)) }
 
     private func found(_ map: ClusterMap) async {
-        guard map.epoch <= max(epoch, ClusterMap.firstEpoch) || map.rows.removedNodes[parts.node.id] == nil else {
+        if MapUpdate(map, atEpoch: epoch) == .adopt, map.rows.removedNodes[parts.node.id] != nil {
             return leave(saying: "the map")
         }
         knowsOfRemoval = false

@@ -62,9 +62,7 @@ struct NodeConfiguration: Sendable {
         next.rows = rows
         next.file = (try? ParsedFile(path: path)) ?? file
         next.cluster = try rows.cluster(source: "the map").withAccess(of: next.file.cluster)
-        if let obstacle = cluster.obstacle(to: next.cluster) { throw .configuration(obstacle) }
-        guard let own = next.cluster.node(node.id) else { throw .configuration("\(node.name) has been removed: stop that node") }
-        next.node = own
+        next.node = try MapAdoption.check(from: cluster, to: next.cluster, at: node)
         for (address, networkProtocol) in next.ports {
             // The node holds this port itself, so only the host can be tested.
             let isHeld = ports.contains { $0.address.port == address.port && $0.networkProtocol == networkProtocol }

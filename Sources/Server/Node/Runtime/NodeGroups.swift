@@ -20,7 +20,7 @@ package struct NodeGroups: Sendable {
     }
 
     /// A shard that `next` has removed keeps its ordinal.
-    package mutating func use(_ next: ClusterDescription) {
+    mutating func use(_ next: ClusterDescription) {
         cluster = next
         for group in next.shards + [next.map] {
             if let ordinal = ordinals[group.id] {

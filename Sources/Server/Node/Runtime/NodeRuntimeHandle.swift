@@ -94,21 +94,25 @@ final class NodeRuntimeHandle: Sendable {
 
     /// Adopts changed nodes and shards while the node serves. Calls must not overlap each other or `stop`.
     func use(_ cluster: ClusterDescription, fileText: String) async {
-        guard var changed = groups.withLock({ $0 }) else { return }
-        let knownCount = changed.all.count
-        changed.use(cluster)
-        let next = changed
-        await onEveryLoop { $0.prepare(next, fileText: fileText) }
-        for ordinal in knownCount..<next.all.count where cluster.nodes(of: next.all[ordinal]).contains(parts.node.id) {
-            let reply: AdministrationReply = await withCheckedContinuation { added in
-                first.eventLoop.execute { [first] in first.value.host.addReplica(ordinal) { added.resume(returning: $0) } }
+        guard let former = groups.withLock({ $0 }) else { return }
+        let adoption: MapAdoption = MapAdoption(from: former, to: cluster, at: parts.node.id)
+        for step in adoption.steps {
+            switch step {
+            case .prepare: await onEveryLoop { $0.prepare(adoption.groups, fileText: fileText) }
+            case .addReplica(let ordinal): await addReplica(ordinal, named: adoption.groups.all[ordinal].name)
+            case .route: await onEveryLoop { $0.host.route() }
             }
-            guard case .refused(let text) = reply else { continue }
-            NodeLog.of(next.all[ordinal].name, parts.log).error("has no replica here until decree apply runs again: \(text)")
         }
-        await onEveryLoop { $0.host.route() }
-        groups.withLock { $0 = next }
+        groups.withLock { $0 = adoption.groups }
         parts.disk.use(shardNames: cluster.shards.map(\.name))
+    }
+
+    private func addReplica(_ ordinal: Int, named name: String) async {
+        let reply: AdministrationReply = await withCheckedContinuation { added in
+            first.eventLoop.execute { [first] in first.value.host.addReplica(ordinal) { added.resume(returning: $0) } }
+        }
+        guard case .refused(let text) = reply else { return }
+        NodeLog.of(name, parts.log).error("has no replica here until decree apply runs again: \(text)")
     }
 
     /// After a failure, some of the ports are closed.

@@ -8,7 +8,7 @@ import Routing
 import ShardState
 import Sharding
 
-/// Runs `decree apply` for each map of the plan. It writes the map's epoch into the map's group, and leaves the rest to the production
+/// Runs `decree apply` for each map of the plan. It writes the map's rows into the map's group, and leaves the rest to the production
 /// `ShardChanges`.
 final class Operator {
     private unowned let program: Program
@@ -71,7 +71,11 @@ final class Operator {
     /// Some nodes are told at once, some find the map by themselves, and some miss it for a while.
     private func writeNextMap() throws {
         let epoch = whole.epoch + 1
-        let write = Mutation.write(SetString(key: SimulatedHost.epochKey, value: Array("\(epoch)".utf8)))
+        let stored: ClusterMap = whole.plan.storedMap(epoch)
+        let pairs: [SetStrings.Pair] = stored.values.sorted { $0.key < $1.key }.map {
+            SetStrings.Pair(key: Array($0.key.utf8), value: Array($0.value.utf8))
+        }
+        let write: Mutation = .write(SetStrings(pairs: pairs))
         for node in simulation.nodes where program.random.isTrue(perMille: 250) {
             node.missesMapUntil = program.now + program.random.milliseconds(500...4_000)
         }
@@ -86,7 +90,7 @@ final class Operator {
         }
         whole.epoch = epoch
         for node in simulation.nodes where program.now >= node.missesMapUntil && program.random.isTrue(perMille: 800) {
-            simulation.after(program.random.span(0...20_000)) { node.life?.perform { node.life?.host?.adopt(epoch) } }
+            simulation.after(program.random.span(0...20_000)) { node.life?.perform { node.life?.host?.mapDriver.found(stored) } }
         }
     }
 

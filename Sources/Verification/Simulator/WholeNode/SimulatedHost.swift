@@ -1,5 +1,3 @@
-import Commands
-import FaultVFS
 import Gateway
 import Node
 import Paxos
@@ -17,12 +15,10 @@ final class SimulatedHost {
     let shards: ShardHost
     private let table: GroupTable
     private let replicas: SimulatedReplicas
-    private var isAdopting: Bool = false
-
-    static let epochKey = Array("epoch".utf8)
+    let mapDriver: SimulatedMapDriver
 
     /// The process has opened the files of its replicas.
-    init(_ life: NodeLife) {
+    init(_ life: NodeLife, plan: ClusterPlan) {
         self.life = life
         simulation = life.simulation
         front = SimulatedGateway(life)
@@ -33,6 +29,7 @@ final class SimulatedHost {
         shards = ShardHost(
             node: node, table: table, groupSettings: life.groupSettings, limits: life.simulation.limits.shard, port: replicas,
             otherLoops: nil)
+        mapDriver = SimulatedMapDriver(life, plan: plan, shards: shards, table: table)
     }
 
     private var node: SimulatedNode { life.node }
@@ -49,7 +46,7 @@ final class SimulatedHost {
         shards.attach(router)
         front.start(router)
         table.gateway = front.gateway
-        pollMap()
+        mapDriver.poll(after: .zero)
     }
 
     func release() {
@@ -72,42 +69,5 @@ final class SimulatedHost {
     func streamsChanged(with nodes: [NodeID]) {
         table.nodesWithStreams = nodes
         front.gateway?.scripts.streamsChanged(with: nodes)
-    }
-
-    // MARK: The map
-
-    private func pollMap() {
-        replicas.after(node.random.milliseconds(200...1_000)) { [unowned self] in
-            pollMap()
-            guard simulation.now >= node.missesMapUntil, node.epoch + 1 < simulation.plan?.maps.count ?? 0 else { return }
-            life.anyRouter?.map?.execute(.query(.get(key: Self.epochKey)), isLocal: true) { [weak self] reply in
-                guard case .outcome(.value(let bytes?)) = reply, let epoch = Int(String(decoding: bytes, as: UTF8.self)) else { return }
-                self?.replicas.after(.zero) { self?.adopt(epoch) }
-            }
-        }
-    }
-
-    /// Does nothing with a map that is no newer than the node's own. A later poll finds a map that comes during an adoption.
-    func adopt(_ epoch: Int) {
-        guard epoch > node.epoch, !isAdopting else { return }
-        node.epoch = epoch
-        simulation.count("map taken up")
-        simulation.note("\(node.id) takes up epoch \(epoch) of the map")
-        let map: ClusterDescription = simulation.map(at: node.id)
-        var groups: NodeGroups = table.groups
-        if let obstacle = groups.cluster.obstacle(to: map) { return simulation.fail("map: \(node.id) refuses epoch \(epoch): \(obstacle)") }
-        let knownCount: Int = groups.all.count
-        groups.use(map)
-        isAdopting = true
-        shards.prepare(groups)
-        addReplicas((knownCount..<groups.all.count).filter { map.nodes(of: groups.all[$0]).contains(node.id) }[...])
-    }
-
-    private func addReplicas(_ ordinals: ArraySlice<Int>) {
-        if let ordinal = ordinals.first {
-            return shards.addReplica(ordinal) { [weak self] _ in self?.addReplicas(ordinals.dropFirst()) }
-        }
-        shards.route()
-        isAdopting = false
     }
 }

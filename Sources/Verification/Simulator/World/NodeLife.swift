@@ -70,7 +70,7 @@ final class NodeLife {
                 try open(ordinal)
             }
         }
-        if simulation.options.isWholeNode { host = SimulatedHost(self) }
+        if let plan = simulation.plan { host = SimulatedHost(self, plan: plan) }
         let map = simulation.map(at: node.id)
         let router = Router(
             cluster: map, shards: host?.shards.executors ?? shards.prefix(map.shards.count).map(\.server), describer: NoDescription(),

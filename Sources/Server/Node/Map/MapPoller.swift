@@ -1,0 +1,50 @@
+package import Paxos
+package import Replica
+package import ShardState
+
+/// Looks for the map once a second, and writes a first map into an empty table. It does no I/O: `MapTable.watch` and the simulator carry
+/// out its steps.
+package struct MapPoller {
+    package enum Step {
+        /// Execute the command in the map's group, and pass the reply to `received`.
+        case execute(Command, isLocal: Bool)
+        /// The poll is over. Call `poll` again after the pause.
+        case pause(TimeSpan, found: ClusterMap?)
+    }
+
+    private let first: ClusterMap
+    private var known: ClusterMap?
+    /// Nil between polls, and during the write of the first map.
+    private var read: MapRead?
+
+    private static let interval: TimeSpan = .milliseconds(1_000)
+    /// A node that has just started may be behind, and a new cluster has no map yet.
+    private static let firstInterval: TimeSpan = .milliseconds(100)
+
+    package init(beginningWith first: ClusterMap) { self.first = first }
+
+    /// A local replica answers without a network message, so later polls ask it first.
+    package mutating func poll() -> Step { query(MapRead(known: known, isLocal: known != nil)) }
+
+    /// `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has it.
+    package mutating func received(_ reply: ServiceReply, noteBackup: (UInt64) -> Void) -> Step {
+        guard var current = exchange(&read, with: nil) else { return end((try? MapRows.isReplaced(reply)) == true ? first : nil) }
+        switch try? current.received(reply, noteBackup: noteBackup) {
+        case .needsQuery?: return query(current)
+        case .done(let map?)?: return end(map)
+        case _ where current.isLocal: return query(MapRead(known: known, isLocal: false))
+        case .done(nil)?: return .execute(MapRows.replacement(of: nil, with: first), isLocal: false)
+        case nil: return end(nil)
+        }
+    }
+
+    private mutating func query(_ next: MapRead) -> Step {
+        read = next
+        return .execute(next.command, isLocal: next.isLocal)
+    }
+
+    private mutating func end(_ map: ClusterMap?) -> Step {
+        known = map ?? known
+        return .pause(known == nil ? Self.firstInterval : Self.interval, found: map)
+    }
+}

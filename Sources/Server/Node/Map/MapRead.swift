@@ -1,0 +1,61 @@
+import ClusterFile
+import Replica
+import ShardState
+
+/// One read of the map, which takes up to three queries. The caller executes `command` and passes the reply on, until the read is done.
+struct MapRead {
+    enum Progress {
+        case needsQuery
+        /// Nil if the table is empty.
+        case done(ClusterMap?)
+    }
+
+    private enum Phase {
+        case head
+        case lists(Head)
+        case rows(Head)
+    }
+
+    private struct Head {
+        let epoch: Int
+        let values: [String: String]
+    }
+
+    let isLocal: Bool
+    private let known: ClusterMap?
+    private var phase: Phase = .head
+    private var keys: [String] = [MapRows.epochKey, MapRows.changeKey, MapRows.backupKey]
+
+    /// The rows of `known` are not read again.
+    init(known: ClusterMap?, isLocal: Bool) {
+        self.known = known
+        self.isLocal = isLocal
+    }
+
+    var command: Command { MapRows.query(keys) }
+
+    /// `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has it.
+    mutating func received(_ reply: ServiceReply, noteBackup: (UInt64) -> Void) throws(ExitFailure) -> Progress {
+        var values: [String: String] = try MapRows.values(of: keys, in: reply)
+        switch phase {
+        case .head:
+            if let time = values[MapRows.backupKey].flatMap({ UInt64($0) }) { noteBackup(time) }
+            guard let epoch = values[MapRows.epochKey].flatMap({ Int($0) }) else { return .done(nil) }
+            if let known, known.epoch == epoch {
+                return .done(ClusterMap(epoch: epoch, rows: known.rows, change: values[MapRows.changeKey]))
+            }
+            phase = .lists(Head(epoch: epoch, values: values))
+            keys = ClusterRows.lists
+            return .needsQuery
+        case .lists(let head):
+            phase = .rows(head)
+            keys = ClusterRows(values: values).listedKeys + ClusterRows.lists + [MapRows.epochKey]
+            return .needsQuery
+        case .rows(let head):
+            guard values.removeValue(forKey: MapRows.epochKey) == head.values[MapRows.epochKey] else {
+                throw .unavailable("the map is changing: try again")
+            }
+            return .done(ClusterMap(epoch: head.epoch, rows: ClusterRows(values: values), change: head.values[MapRows.changeKey]))
+        }
+    }
+}

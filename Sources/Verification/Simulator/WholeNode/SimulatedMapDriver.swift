@@ -1,0 +1,112 @@
+import ClusterFile
+import Node
+import Paxos
+import Replica
+import Routing
+import Sharding
+
+/// Carries out the steps of the production `MapPoller` and `MapAdoption` on virtual time, as `MapFollower` does for a real node.
+final class SimulatedMapDriver {
+    private unowned let life: NodeLife
+    private unowned let simulation: Simulation
+    private let plan: ClusterPlan
+    private let shards: ShardHost
+    private let table: GroupTable
+    private var poller: MapPoller
+    /// The node handles one map at a time. The first of these is the one that it is adopting.
+    private var queue: [ClusterMap] = []
+
+    private static let missedPollInterval: TimeSpan = .milliseconds(200)
+
+    init(_ life: NodeLife, plan: ClusterPlan, shards: ShardHost, table: GroupTable) {
+        self.life = life
+        self.plan = plan
+        self.shards = shards
+        self.table = table
+        simulation = life.simulation
+        poller = MapPoller(beginningWith: plan.storedMap(life.node.epoch))
+    }
+
+    private var node: SimulatedNode { life.node }
+
+    /// A node that has the plan's last map stops polling, so that the map's group comes to rest.
+    func poll(after span: TimeSpan) {
+        after(span) { driver in
+            guard driver.node.epoch + 1 < driver.plan.maps.count else { return }
+            guard driver.simulation.now >= driver.node.missesMapUntil else { return driver.poll(after: Self.missedPollInterval) }
+            driver.carryOut(driver.poller.poll())
+        }
+    }
+
+    /// A poll has found the map, or `decree apply` has sent it.
+    func found(_ map: ClusterMap) {
+        queue.append(map)
+        if queue.count == 1 { follow(map) }
+    }
+
+    private func carryOut(_ step: MapPoller.Step) {
+        switch step {
+        case .execute(let command, let isLocal):
+            life.anyRouter?.map?.execute(command, isLocal: isLocal) { [weak self] reply in
+                self?.after(.zero) { driver in driver.carryOut(driver.poller.received(reply, noteBackup: { _ in })) }
+            }
+        case .pause(let span, let map):
+            if let map { found(map) }
+            poll(after: span)
+        }
+    }
+
+    private func follow(_ map: ClusterMap) {
+        let epoch: Int = map.epoch - ClusterMap.firstEpoch
+        guard map == plan.storedMap(epoch) else { return simulation.fail("map: \(node.id) reads rows that epoch \(epoch) does not have") }
+        guard case .adopt = MapUpdate(map, atEpoch: node.epoch + ClusterMap.firstEpoch) else { return followNext() }
+        do throws(ExitFailure) {
+            try MapAdoption.check(from: table.groups.cluster, to: plan.maps[epoch], at: node.description)
+        } catch {
+            return simulation.fail("map: \(node.id) refuses epoch \(epoch): \(error)")
+        }
+        node.epoch = epoch
+        simulation.count("map taken up")
+        simulation.note("\(node.id) takes up epoch \(epoch) of the map")
+        carryOut(MapAdoption(from: table.groups, to: plan.maps[epoch], at: node.id), from: 0)
+    }
+
+    private func followNext() {
+        queue.removeFirst()
+        if let map = queue.first { follow(map) }
+    }
+
+    /// Commands and messages arrive between two steps.
+    private func carryOut(_ adoption: MapAdoption, from index: Int) {
+        guard index < adoption.steps.count else { return followNext() }
+        let pause: TimeSpan = node.random.span(1...500)
+        let next: () -> Void = { [weak self] in self?.after(pause) { $0.carryOut(adoption, from: index + 1) } }
+        switch adoption.steps[index] {
+        case .prepare:
+            shards.prepare(adoption.groups)
+            next()
+        case .addReplica(let ordinal): shards.addReplica(ordinal) { _ in next() }
+        case .route:
+            shards.route()
+            next()
+        }
+    }
+
+    private func after(_ span: TimeSpan, _ body: @escaping (SimulatedMapDriver) -> Void) {
+        simulation.after(span) { [weak self] in self?.life.perform { [weak self] in self.map(body) } }
+    }
+}
+
+extension ClusterPlan {
+    /// What the map's group holds at an epoch of the plan. The rows differ where the maps do, but they are no cluster file: a node takes the
+    /// description from the plan.
+    func storedMap(_ epoch: Int) -> ClusterMap {
+        let map: ClusterDescription = maps[epoch]
+        let shards: [ShardDescription] = map.shards + map.removedShards
+        var values: [String: String] = ["shards": shards.map(\.name).joined(separator: " ")]
+        for shard in shards {
+            values["shards/\(shard.name)"] = shard.isRemoved ? "removed" : "\(shard.keys.text) \(map.nodes(of: shard))"
+        }
+        return ClusterMap(epoch: epoch + ClusterMap.firstEpoch, rows: ClusterRows(values: values))
+    }
+}
