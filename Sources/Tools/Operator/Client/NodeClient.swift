@@ -54,8 +54,10 @@ final class NodeClient: Sendable {
     /// Sending does not take the client's lock, so it never waits for a reader.
     private let stream: ChannelStream
     private let client: Mutex<BlockingClient<ChannelStream>>
-    /// Sent before the first request of `ask`.
-    private let login: Mutex<[String]?>
+    /// Nil without a password.
+    private let login: [String]?
+    /// The login is sent before the next request of `ask`.
+    private let isLoginDue: Mutex<Bool> = Mutex(true)
     private let passwordHint: String
 
     private static let connectTimeout = TimeAmount.seconds(1)
@@ -70,7 +72,7 @@ final class NodeClient: Sendable {
         self.passwordHint = passwordHint
         client = Mutex(BlockingClient(stream, replyBytesMax: replyBytesMax))
         // Before version 6, Redis takes no name.
-        login = Mutex(access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] })
+        login = access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] }
     }
 
     deinit {
@@ -80,13 +82,19 @@ final class NodeClient: Sendable {
     /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
     func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> Reply {
         try request(arguments, timeoutSeconds: timeoutSeconds)
+        do throws(QueryError) { return try answer(by: .now() + .seconds(timeoutSeconds)) } catch {
+            guard login != nil, arguments != login, error.description.hasPrefix("NOAUTH") else { throw error }
+        }
+        // A new node may have learnt the cluster's users between the login and the command.
+        isLoginDue.withLock { $0 = true }
+        try request(arguments, timeoutSeconds: timeoutSeconds)
         return try answer(by: .now() + .seconds(timeoutSeconds))
     }
 
     /// The first half of `ask`. It waits only for the login.
     func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
-        if let arguments = login.withLock({ $0.take() }) {
-            do throws(QueryError) { _ = try ask(arguments, timeoutSeconds: timeoutSeconds) } catch {
+        if let login, isLoginDue.withLock({ exchange(&$0, with: false) }) {
+            do throws(QueryError) { _ = try ask(login, timeoutSeconds: timeoutSeconds) } catch {
                 guard error.description.contains("without any password configured") else { throw error }
             }
         }
