@@ -4,13 +4,18 @@ SWIFT ?= swift
 # An import that Package.swift does not declare is an error: the layers stay as they are drawn.
 LAYERS = --explicit-target-dependency-import-check error
 # With Swift's runtime inside: calls of it go straight there, which saves 7 % of a read's CPU, and a program runs where no Swift is installed.
-RELEASE = -c release --static-swift-stdlib -debug-info-format $(DEBUG_INFO)
+RELEASE = -c release --static-swift-stdlib
 # `dwarf` gives debuggers and profilers files and lines, and makes the program much larger. Functions have their names either way.
 DEBUG_INFO ?= none
 # The first demo is not optimized, which would take most of the build's time. The release configuration compiles a module in one process.
-UNOPTIMIZED = -c release -Xswiftc -Onone -Xcc -O0 -debug-info-format none --scratch-path .build/demo
-# For programs. Debug builds keep the plain compiler, so that they share their objects with a `swift test` that is run by hand.
-BUILD = CLANG="$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" CC="$(CURDIR)/scripts/clang-with-pch" $(SWIFT) build $(LAYERS)
+UNOPTIMIZED = -c release -Xswiftc -Onone -Xcc -O0 --scratch-path .build/demo
+# Most of a clean build is BoringSSL. This compiler parses its headers once.
+COMPILER = CLANG="$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" CC="$(CURDIR)/scripts/clang-with-pch"
+# All builds have the same flags, since other flags would compile everything again.
+FLAGS = $(LAYERS) -debug-info-format $(DEBUG_INFO)
+BUILD = $(COMPILER) $(SWIFT) build $(FLAGS)
+TEST = $(COMPILER) WARNINGS_AS_ERRORS=1 $(SWIFT) test $(FLAGS)
+RELEASED_PROGRAM = $(COMPILER) scripts/released-program $(RELEASED) $(FLAGS)
 DEMO ?=
 # For `make install` and `make uninstall`.
 PREFIX ?= /usr/local
@@ -31,7 +36,7 @@ MINUTES ?= 10
 DAMAGES ?= 10
 # For `make explore`.
 SCENARIOS ?= --all
-# For `make mutants`.
+# For `make test` and `make mutants`.
 ONLY ?=
 # For `make bench` and `make bench-recovery`.
 BENCH ?=
@@ -73,41 +78,45 @@ else
 endif
 	@.build/decree demo $(DEMO)
 
-test: dependencies ## build everything and run all tests
+test: dependencies ## build everything and run the tests (options: ONLY=WaitQueue, a pattern of names)
 	@rm -f .build/results*.xml
-	$(SWIFT) test $(LAYERS) --skip ClusterTests --skip $(SOCKETS) $(FAILURES_LAST)
-	$(SWIFT) test $(LAYERS) --skip-build --filter $(SOCKETS) $(FAILURES_LAST)
-	$(SWIFT) test $(LAYERS) --skip-build --filter ClusterTests $(FAILURES_LAST)
+ifdef ONLY
+	$(TEST) --filter '$(ONLY)' $(FAILURES_LAST)
+else
+	$(TEST) --skip ClusterTests --skip $(SOCKETS) $(FAILURES_LAST)
+	$(TEST) --skip-build --filter $(SOCKETS) $(FAILURES_LAST)
+	$(TEST) --skip-build --filter ClusterTests $(FAILURES_LAST)
+endif
 
 released: dependencies ## build the last release for test-upgrade; on a clean machine do this first, which saves a build
-	@scripts/released-program $(RELEASED) || [ $$? -eq 3 ]
+	@$(RELEASED_PROGRAM) || [ $$? -eq 3 ]
 
 test-upgrade: dependencies ## upgrade a real cluster from the last release, node by node, under load
-	@program=$$(scripts/released-program $(RELEASED)) || [ $$? -eq 3 ] || exit 1; \
+	@program=$$($(RELEASED_PROGRAM)) || [ $$? -eq 3 ] || exit 1; \
 	if [ -z "$$program" ]; then echo "skipped: no released program to upgrade from"; exit 0; fi; \
-	DECREE_RELEASED=$$program $(SWIFT) test $(LAYERS) --filter ClusterTests.upgrade
+	DECREE_RELEASED=$$program $(TEST) --filter ClusterTests.upgrade
 
 test-past: dependencies ## give real clusters a random history, rescue their data, and compare (options: HISTORIES=100)
-	@program=$$(scripts/released-program $(RELEASED)) || [ $$? -eq 3 ] || exit 1; \
+	@program=$$($(RELEASED_PROGRAM)) || [ $$? -eq 3 ] || exit 1; \
 	env $${program:+DECREE_RELEASED=$$program} DECREE_SEED=$(SEED) DECREE_SEEDS=$(HISTORIES) \
-	$(SWIFT) test $(LAYERS) --filter ClusterTests.aRescueAfterAnyHistory
+	$(TEST) --filter ClusterTests.aRescueAfterAnyHistory
 
-soak: dependencies ## run all random checks on fresh seeds (options: MINUTES=60 for each timed one, HISTORIES, DAMAGES)
-	DECREE_SEED=$(SEED) $(MAKE) -j1 --keep-going test test-upgrade test-past test-damage second-opinion fuzz simulate
+soak: dependencies ## run all cases of all tests, and the random checks on fresh seeds (options: MINUTES=60 for each timed one, HISTORIES, DAMAGES)
+	DECREE_SOAK=1 DECREE_SEED=$(SEED) $(MAKE) -j1 --keep-going test test-upgrade test-past test-damage second-opinion fuzz simulate
 
 test-damage: dependencies ## damage a running node's files in every listed way, and at random (options: DAMAGES=100)
-	DECREE_SEED=$(SEED) DECREE_DAMAGES=$(DAMAGES) $(SWIFT) test $(LAYERS) --filter ClusterTests/Damaged
+	DECREE_SEED=$(SEED) DECREE_DAMAGES=$(DAMAGES) $(TEST) --filter ClusterTests/Damaged
 
 second-opinion: dependencies ## send random commands to real nodes and to Redis, and compare (options: MINUTES=60)
 	@command -v redis-server >/dev/null || command -v redis-check-rdb >/dev/null || { echo "error: install Redis 7.0" >&2; exit 1; }
-	DECREE_SEED=$(SEED) DECREE_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --filter ClusterTests.secondOpinion
+	DECREE_SEED=$(SEED) DECREE_MINUTES=$(MINUTES) $(TEST) --filter ClusterTests.secondOpinion
 
 simulate: dependencies ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
 	$(BUILD) $(RELEASE) --product decree-simulate
 	.build/release/decree-simulate --minutes $(MINUTES)
 
 fuzz: dependencies ## feed the parsers random and changed input from fresh seeds (options: MINUTES=60)
-	DECREE_FUZZ_MINUTES=$(MINUTES) $(SWIFT) test $(LAYERS) --no-parallel --filter FuzzTests
+	DECREE_FUZZ_MINUTES=$(MINUTES) $(TEST) --no-parallel --filter FuzzTests
 
 explore: dependencies ## try everything that can happen to small groups, in every order (options: SCENARIOS="lease handover")
 	$(BUILD) $(RELEASE) --product decree-explore
@@ -122,7 +131,7 @@ verify: dependencies ## check formatting, layers, the tree, the docs' links, Pyt
 	scripts/check-docs
 	scripts/check-python
 	scripts/mutants --check
-	WARNINGS_AS_ERRORS=1 $(SWIFT) build --build-tests $(LAYERS)
+	WARNINGS_AS_ERRORS=1 $(BUILD) --build-tests
 
 fix: ## format all Swift sources in place
 	$(SWIFT) format --in-place --parallel --recursive $(FORMATTED)

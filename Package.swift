@@ -172,8 +172,8 @@ let package = Package(
         tests(
             "Storage",
             [
-                "Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "RESP", "Rows", "Commands", "ShardState",
-                "Operator",
+                "Fuzzing", "Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "RESP", "Rows", "Commands",
+                "ShardState", "Operator",
             ]),
         tests("Sockets", ["Sockets", "Sharding", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
         tests("Encryption", ["Randomness", "Encryption", "Sharding", nioCore]),

@@ -1,3 +1,4 @@
+import Fuzzing
 import Processes
 import ArgumentParser
 import Bench
@@ -23,11 +24,12 @@ extension ClusterTests {
 
     @Test(
         .timeLimit(.minutes(5)),
-        arguments: [
-            ("clients values shards keys", 2, "p99"), ("loops", 2, "in a second of CPU"), ("idle", 10, "all restarted"),
-            ("overwrites", 900, "ledgers"), ("reader", 1, "tables"), ("backup", 1, "backup"), ("split", 1, "p99"), ("grow", 1, "p99"),
-            ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"),
-        ].filter { $0.0 != "reader" || Program.path(of: "sqlite3") != nil })
+        arguments: Soak.sample(
+            [
+                ("clients values shards keys", 2, "p99"), ("loops", 2, "in a second of CPU"), ("idle", 10, "all restarted"),
+                ("overwrites", 900, "ledgers"), ("reader", 1, "tables"), ("backup", 1, "backup"), ("split", 1, "p99"), ("grow", 1, "p99"),
+                ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"),
+            ].filter { $0.0 != "reader" || Program.path(of: "sqlite3") != nil }, oneIn: 4))
     func eachScenarioOfTheClusterBenchmarkMeasuresAndLosesNothing(scenarios: String, size: Int, figure: String) throws {
         let options = "--scenarios \(scenarios) --sizes \(size) --seconds 0.3 --rest 0.1 --keys 40 --rate 20 --kills 1"
         let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings

@@ -6,7 +6,7 @@ import Testing
 
 extension ClusterTests {
     /// Decree's central promise: any process may be killed at any moment and started again.
-    @Test("keeps every write that it acknowledged, whatever is killed or paused", .tags(.long), .timeLimit(.minutes(10)))
+    @Test("keeps every write that it acknowledged, whatever is killed or paused", .timeLimit(.minutes(10)))
     func chaos() async throws {
         let seed = TestSeeds.first
         print("chaos: DECREE_SEED=\(seed)")

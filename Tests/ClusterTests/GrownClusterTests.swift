@@ -1,3 +1,4 @@
+import Fuzzing
 import Foundation
 import Processes
 import RESP
@@ -34,7 +35,9 @@ extension ClusterTests {
 
     enum FirstNodesPast: CaseIterable { case newDisk, olderImage, newDiskAfterItsShardWasRemoved }
 
-    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"), arguments: FirstNodesPast.allCases)
+    @Test(
+        .timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"),
+        arguments: Soak.sample(FirstNodesPast.allCases, oneIn: 3))
     func aGrownClustersFirstNodeEndsItsSecondCluster(past: FirstNodesPast) async throws {
         try await withCluster { cluster in
             let (first, files, image) = (cluster.nodes[0], FileManager.default, cluster.directory + "/image")

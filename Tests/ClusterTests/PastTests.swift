@@ -4,12 +4,12 @@ import Testing
 
 /// Clusters with a past (docs/internals/cluster-tests.md).
 extension ClusterTests {
-    @Test(.tags(.long), .timeLimit(.minutes(20)), arguments: TestSeeds.some(UInt64(Rescue.Way.allCases.count)))
+    @Test(.timeLimit(.minutes(20)), arguments: TestSeeds.some(1))
     func aRescueAfterAnyHistoryHasWhatWasAcknowledged(seed: UInt64) async throws {
         try await Self.runHistory(seed: seed, oldProgram: seed.isMultiple(of: 3) ? DecreeExecutable.released : nil)
     }
 
-    @Test(.tags(.long), .timeLimit(.minutes(20)), .enabled(if: DecreeExecutable.released != nil, "see make test-upgrade"))
+    @Test(.timeLimit(.minutes(20)), .enabled(if: DecreeExecutable.released != nil, "see make test-upgrade"))
     func upgradeOfAClusterWithAPast() async throws {
         try await Self.runHistory(seed: TestSeeds.first &+ 7, oldProgram: DecreeExecutable.released)
     }

@@ -6,7 +6,7 @@ import Testing
 
 extension ClusterTests {
     /// One run, or runs with the following seeds for `DECREE_MINUTES`.
-    @Test("answers as Redis does", .tags(.long), .enabled(if: RedisServer.program != nil, "no Redis is installed"))
+    @Test("answers as Redis does", .enabled(if: RedisServer.program != nil, "no Redis is installed"))
     func secondOpinion() async throws {
         let environment = ProcessInfo.processInfo.environment
         let first = TestSeeds.first

@@ -8,7 +8,7 @@ extension ClusterTests {
     /// It must never believe so while the node runs. If the node lost its locks, writes acknowledged after that would be lost at the next
     /// crash.
     @Test(
-        "loses nothing to sqlite3 shells that come and go, followed by kill -9 of all", .tags(.long), .timeLimit(.minutes(5)),
+        "loses nothing to sqlite3 shells that come and go, followed by kill -9 of all", .timeLimit(.minutes(5)),
         .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
     func shellReaders() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))

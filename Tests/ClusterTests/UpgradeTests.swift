@@ -6,7 +6,7 @@ import Testing
 
 extension ClusterTests {
     @Test(
-        "is upgraded node by node while it serves", .tags(.long), .timeLimit(.minutes(15)),
+        "is upgraded node by node while it serves", .timeLimit(.minutes(15)),
         .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
     func upgrade() async throws {
         let old = try #require(DecreeExecutable.released)

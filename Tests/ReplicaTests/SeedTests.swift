@@ -3,7 +3,7 @@ import Testing
 
 @Suite("Whole shards from one seed")
 struct SeedTests {
-    @Test(arguments: 1...60)
+    @Test(arguments: Soak.sample(1...60, oneIn: 3))
     func everyPromiseToClientsIsKept(seed: UInt64) {
         let world = RandomRun(seed: seed).run()
         #expect(world.failures.isEmpty, "\(world.report)")

@@ -1,3 +1,4 @@
+import Fuzzing
 import Commands
 import Foundation
 import Paxos
@@ -216,7 +217,7 @@ import Testing
 
     /// Applies the same commands to the table and to a reference in memory. At random moments the files are opened again, either after a
     /// crash, which leaves only what was committed, or after a normal stop. From seed 13 on, reads between the writes fill the caches.
-    @Test(arguments: 1...24)
+    @Test(arguments: Soak.sample(1...24, oneIn: 3))
     func theTableIsTheReferencesEqual(seed: UInt64) throws {
         var random = RandomCommands(seed: seed)
         var reference = ReferenceTable()

@@ -16,7 +16,7 @@ struct Attempt: CustomStringConvertible, Sendable {
         }
         let test = "fuzz" + target.rawValue.prefix(1).uppercased() + target.rawValue.dropFirst()
         return
-            "\(target), seed \(seed), input \(number): \(text.joined())\nto repeat it: DECREE_FUZZ_SEED=\(seed) swift test --filter \(test)\n"
+            "\(target), seed \(seed), input \(number): \(text.joined())\nto repeat it: DECREE_FUZZ_SEED=\(seed) make test ONLY=\(test)\n"
     }
 }
 
