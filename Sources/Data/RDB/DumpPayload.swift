@@ -43,7 +43,8 @@ package enum DumpPayload {
 
     /// The sources in a payload of `FUNCTION DUMP` of Redis or Valkey. Throws `RequestError`.
     package static func librarySources(in bytes: Bytes, bytesMax: Int) throws -> [Bytes] {
-        var (reader, sources): (RDBReader, [Bytes]) = (try reader(of: bytes, bytesMax: bytesMax), [])
+        var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
+        var sources: [Bytes] = []
         while !reader.isAtEnd {
             guard try reader.byte() == RDBOpcode.function.rawValue else { throw RequestError("ERR given type is not a function") }
             sources.append(try reader.text())

@@ -90,7 +90,8 @@ enum PackedList {
     /// An intset: integers that all have the same width.
     static func numbers(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes[...])
-        let (width, count) = (try reader.number(byteCount: 4), try reader.number(byteCount: 4))
+        let width = try reader.number(byteCount: 4)
+        let count = try reader.number(byteCount: 4)
         try require([2, 4, 8].contains(width) && count >= 0 && bytes.count == 8 + Int(width) * Int(count))
         var items: [Bytes] = []
         for _ in 0..<count { items.append(digits(try reader.number(byteCount: Int(width)))) }

@@ -59,7 +59,9 @@ package struct RDBFileWriter {
         }
         type = RDBType(kind, hasTimes: firstExpiry != nil)
         if type == .hashWithTimes, dialect == .valkey { type = .valkeyHashWithTimes }
-        (self.firstExpiry, entryCount, firstEntry) = (firstExpiry.map(limited), 0, nil)
+        self.firstExpiry = firstExpiry.map(limited)
+        entryCount = 0
+        firstEntry = nil
         writer.write(type.rawValue)
         writer.write(text: Database.name(of: key))
         if type == .hashWithTimes, let firstExpiry { writer.write(limited(firstExpiry)) }
@@ -85,7 +87,8 @@ package struct RDBFileWriter {
                     RDBValue.Field(name: field.name, value: field.value, expiresAt: field.expiresAt.map(limited)), after: firstExpiry)
             }
         case .entries(let entries):
-            (entryCount, firstEntry) = (entryCount + entries.count, firstEntry ?? entries.first?.id)
+            entryCount = entryCount + entries.count
+            firstEntry = firstEntry ?? entries.first?.id
             writer.write(entries[...])
         case .streamEnd(let stream): writer.write(endOf: stream, count: entryCount, first: firstEntry)
         }

@@ -29,9 +29,17 @@ struct RDBReader {
         case compressed
     }
 
-    init(_ bytes: ArraySlice<UInt8>, expansionMax: Int = 0) { (rest, room) = (bytes, expansionMax) }
+    init(_ bytes: ArraySlice<UInt8>, expansionMax: Int = 0) {
+        rest = bytes
+        room = expansionMax
+    }
 
-    init(_ source: any RDBSource, textBytesMax: Int) { (rest, room, self.source, self.textBytesMax) = ([], .max, source, textBytesMax) }
+    init(_ source: any RDBSource, textBytesMax: Int) {
+        rest = []
+        room = .max
+        self.source = source
+        self.textBytesMax = textBytesMax
+    }
 
     var isAtEnd: Bool { rest.isEmpty }
     var offset: Int { end - rest.count }
@@ -109,7 +117,8 @@ struct RDBReader {
         case .bytes(let count): return Array(try take(count))
         case .number(let byteCount): return Array(String(try number(byteCount: byteCount)).utf8)
         case .compressed:
-            let (count, fullCount) = (try length(), try length())
+            let count = try length()
+            let fullCount = try length()
             if source != nil, max(count, fullCount) > textBytesMax { return try skip(count, standingFor: fullCount) }
             let bytes = try take(count)
             guard fullCount <= room else {

@@ -79,7 +79,8 @@ extension RDBReader {
         }
         try require(length() == count || skippedByteCount != nil)
         let last = try id()
-        var (removed, addedCount) = (StreamID.zero, UInt64(count))
+        var removed = StreamID.zero
+        var addedCount = UInt64(count)
         if type != .oldStream {
             _ = try id()
             (removed, addedCount) = (try id(), try length())
@@ -140,7 +141,8 @@ extension RDBReader {
     }
 
     private mutating func group(_ type: RDBType) throws -> WholeStream.Group {
-        let (name, last) = (try text(), try id())
+        let name = try text()
+        let last = try id()
         let readCount = type == .oldStream ? .max : try length()
         var pending: [StreamID: WholeStream.Delivery] = [:]
         for _ in 0..<(try length()) {
@@ -148,7 +150,8 @@ extension RDBReader {
             pending[id] = WholeStream.Delivery(id: id, time: try bits(), count: try length())
         }
         var consumers = try list { reader in
-            let (name, seenAt) = (try reader.text(), try reader.bits())
+            let name = try reader.text()
+            let seenAt = try reader.bits()
             let activeAt = type.rawValue >= RDBType.newStream.rawValue ? try reader.bits() : seenAt
             let own = try reader.deliveries(from: &pending)
             return WholeStream.Consumer(

@@ -9,7 +9,9 @@ package enum RDBValue: Hashable, Sendable {
         package let expiresAt: Int64?
 
         package init(name: Bytes, value: Bytes, expiresAt: Int64? = nil) {
-            (self.name, self.value, self.expiresAt) = (name, value, expiresAt)
+            self.name = name
+            self.value = value
+            self.expiresAt = expiresAt
         }
     }
 
@@ -17,7 +19,10 @@ package enum RDBValue: Hashable, Sendable {
         package let name: Bytes
         package let score: Score
 
-        package init(name: Bytes, score: Score) { (self.name, self.score) = (name, score) }
+        package init(name: Bytes, score: Score) {
+            self.name = name
+            self.score = score
+        }
     }
 
     case string(Bytes)

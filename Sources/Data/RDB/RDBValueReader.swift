@@ -54,12 +54,14 @@ struct RDBValueReader {
     private func gather<Item>(
         _ reader: inout RDBReader, _ piece: ([Item]) -> RDBPiece, next: (inout RDBReader, inout [Item]) throws -> Void
     ) throws {
-        var (items, start): ([Item], Int) = ([], reader.textByteCount)
+        var items: [Item] = []
+        var start: Int = reader.textByteCount
         for _ in 0..<(try reader.length()) {
             try next(&reader, &items)
             guard items.count >= RDBPiece.countMax || reader.textByteCount - start >= RDBPiece.bytesMax else { continue }
             try take(piece(items))
-            (items, start) = ([], reader.textByteCount)
+            items = []
+            start = reader.textByteCount
         }
         if !items.isEmpty { try take(piece(items)) }
     }

@@ -7,7 +7,10 @@ package struct WholeStream: Hashable, Sendable {
         /// Fields and values, alternating.
         package let fields: [Bytes]
 
-        package init(id: StreamID, fields: [Bytes]) { (self.id, self.fields) = (id, fields) }
+        package init(id: StreamID, fields: [Bytes]) {
+            self.id = id
+            self.fields = fields
+        }
     }
 
     /// An entry that a consumer got and has not acknowledged.
@@ -16,7 +19,11 @@ package struct WholeStream: Hashable, Sendable {
         package let time: UInt64
         package let count: UInt64
 
-        package init(id: StreamID, time: UInt64, count: UInt64) { (self.id, self.time, self.count) = (id, time, count) }
+        package init(id: StreamID, time: UInt64, count: UInt64) {
+            self.id = id
+            self.time = time
+            self.count = count
+        }
     }
 
     package struct Consumer: Hashable, Sendable {
@@ -29,8 +36,11 @@ package struct WholeStream: Hashable, Sendable {
         package let pending: [Delivery]
 
         package init(name: Bytes, seenAt: UInt64, activeAt: UInt64, pendingCount: UInt64, pending: [Delivery]) {
-            (self.name, self.seenAt, self.activeAt) = (name, seenAt, activeAt)
-            (self.pendingCount, self.pending) = (pendingCount, pending)
+            self.name = name
+            self.seenAt = seenAt
+            self.activeAt = activeAt
+            self.pendingCount = pendingCount
+            self.pending = pending
         }
     }
 
@@ -44,7 +54,11 @@ package struct WholeStream: Hashable, Sendable {
         package let consumers: [Consumer]
 
         package init(name: Bytes, last: StreamID, readCount: UInt64?, lag: UInt64?, consumers: [Consumer]) {
-            (self.name, self.last, self.readCount, self.lag, self.consumers) = (name, last, readCount, lag, consumers)
+            self.name = name
+            self.last = last
+            self.readCount = readCount
+            self.lag = lag
+            self.consumers = consumers
         }
     }
 
@@ -57,7 +71,11 @@ package struct WholeStream: Hashable, Sendable {
     package var groups: [Group]
 
     package init(last: StreamID, removed: StreamID, addedCount: UInt64, entries: [Entry] = [], groups: [Group] = []) {
-        (self.last, self.removed, self.addedCount, self.entries, self.groups) = (last, removed, addedCount, entries, groups)
+        self.last = last
+        self.removed = removed
+        self.addedCount = addedCount
+        self.entries = entries
+        self.groups = groups
     }
 
     /// Whether it can be stored: the IDs of its entries ascend up to the last ID, and no name or pending entry is repeated.

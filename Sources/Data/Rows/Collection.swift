@@ -89,7 +89,8 @@ extension [UInt8] {
             for var rest in numbers.reversed() {
                 repeat {
                     text[count] = UInt8(ascii: "0") + UInt8(rest % 10)
-                    (rest, count) = (rest / 10, count + 1)
+                    rest = rest / 10
+                    count = count + 1
                 } while rest > 0
                 text[count] = UInt8(ascii: " ")
                 count += 1

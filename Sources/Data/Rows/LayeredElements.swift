@@ -67,7 +67,8 @@ package struct LayeredElements {
     }
 
     private func comes(_ source: Source, before other: Source, _ range: ElementRange) -> Bool {
-        let (start, otherStart) = (source.cursor.start, other.cursor.start)
+        let start = source.cursor.start
+        let otherStart = other.cursor.start
         if start != otherStart { return range.isReversed ? start > otherStart : start < otherStart }
         return comes(layers[source.layer].key(at: source.cursor), before: layers[other.layer].key(at: other.cursor), range)
     }

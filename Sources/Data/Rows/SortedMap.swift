@@ -167,7 +167,8 @@ package struct SortedMap: Sendable {
 
     /// Nil if the range has no entry.
     func cursor(in range: ElementRange) -> Cursor? {
-        let (first, last) = (position(notBelow: range.lower), before(position(notBelow: range.upper)))
+        let first = position(notBelow: range.lower)
+        let last = before(position(notBelow: range.upper))
         guard (first.block, first.offset) <= (last.block, last.offset), last.block >= 0 else { return nil }
         let position = range.isReversed ? last : first
         return Cursor(position: position, last: range.isReversed ? first : last, start: start(at: position))

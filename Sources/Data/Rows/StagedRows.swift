@@ -16,7 +16,8 @@ package struct StagedRows: Rows {
 
     /// `time` is the one that commands see. It may be earlier than that of `base`, if nothing that they read has expired in between.
     package init(over base: any ReadableRows, at time: UInt64? = nil, limit: WorkLimit? = nil) {
-        (self.base, self.limit) = (base, limit)
+        self.base = base
+        self.limit = limit
         self.time = time ?? base.time
     }
 

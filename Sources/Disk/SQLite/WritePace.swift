@@ -16,7 +16,10 @@ package struct WritePace {
 
     /// `sync` is how long the last sync took.
     package mutating func rest(after sync: Duration, at now: ContinuousClock.Instant) -> Duration {
-        if now - windowBegan >= Self.window { (windowBegan, rested) = (now, .zero) }
+        if now - windowBegan >= Self.window {
+            windowBegan = now
+            rested = .zero
+        }
         let rest = min(sync * 3, Self.restMax, Self.restPerWindow - rested)
         rested += rest
         return rest

@@ -50,7 +50,11 @@ package struct StorageLimits: Hashable, Sendable {
     package init() {}
 
     package mutating func fit(replicaCount: Int) {
-        if replicaCount > Self.openReplicasMax { (idlePassesMax, closesAtStart, writesWithoutCommands) = (3, true, false) }
+        if replicaCount > Self.openReplicasMax {
+            idlePassesMax = 3
+            closesAtStart = true
+            writesWithoutCommands = false
+        }
     }
 
     /// Sets the reserve, and limits batches and checkpoints to fit: on a full disk the reserve has to hold what a batch writes and what a checkpoint

@@ -74,9 +74,8 @@ package struct Authority: Sendable {
         guard let leaf = chain.first else { return [] }
         let path: UnfoldFirstSequence<Certificate> = sequence(first: leaf) { last in
             guard !roots.contains(last) else { return nil }
-            let (trusted, shown): ([Certificate], [Certificate]) = (
-                roots.filter { $0.subject == last.issuer }, chain.filter { $0.subject == last.issuer && $0 != last }
-            )
+            let trusted: [Certificate] = roots.filter { $0.subject == last.issuer }
+            let shown: [Certificate] = chain.filter { $0.subject == last.issuer && $0 != last }
             return (trusted.isEmpty ? shown : trusted).max { $0.notValidAfter < $1.notValidAfter }
         }
         return Array(path.dropFirst().prefix(chain.count))

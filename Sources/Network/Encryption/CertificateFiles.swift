@@ -15,7 +15,9 @@ struct CertificateFiles {
     private let key: NIOSSLPrivateKey
 
     init(folder: String, node: String) throws(EncryptionProblem) {
-        let (authorityPath, path, keyPath) = ("\(folder)/authority.pem", "\(folder)/\(node).pem", "\(folder)/\(node).key")
+        let authorityPath = "\(folder)/authority.pem"
+        let path = "\(folder)/\(node).pem"
+        let keyPath = "\(folder)/\(node).key"
         let authorityBytes = try Self.read(authorityPath)
         guard let authorities = try? NIOSSLCertificate.fromPEMBytes(authorityBytes), !authorities.isEmpty else {
             throw EncryptionProblem("\(authorityPath) has no certificate in PEM form")

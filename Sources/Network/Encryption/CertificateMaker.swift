@@ -72,7 +72,8 @@ package struct CertificateMaker {
 
     /// Nil for a name.
     static func bytes(ofAddress host: String) -> [UInt8]? {
-        var (short, long) = (in_addr(), in6_addr())
+        var short = in_addr()
+        var long = in6_addr()
         if inet_pton(AF_INET, host, &short) == 1 { return withUnsafeBytes(of: short) { Array($0) } }
         if inet_pton(AF_INET6, host, &long) == 1 { return withUnsafeBytes(of: long) { Array($0) } }
         return nil

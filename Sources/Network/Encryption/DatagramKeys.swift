@@ -128,7 +128,8 @@ package struct DatagramOpener {
         guard keys[place].received.isNew(counter) else { throw .replayed }
         let key = keys[place].key
         let frame = rest.withUnsafeReadableBytes { bytes -> Data? in
-            let (text, tag) = (bytes.dropLast(16), bytes.suffix(16))
+            let text = bytes.dropLast(16)
+            let tag = bytes.suffix(16)
             guard let nonce = try? SealedDatagram.nonce(counter), let box = try? AES.GCM.SealedBox(nonce: nonce, ciphertext: text, tag: tag)
             else { return nil }
             return try? AES.GCM.open(box, using: key, authenticating: header)

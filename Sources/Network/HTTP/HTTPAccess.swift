@@ -11,7 +11,8 @@ package struct HTTPAccess: Sendable {
     private let allows: @Sendable (_ path: String, Login?) -> Bool
 
     package init(encrypt: @escaping Encrypt, allows: @escaping @Sendable (_ path: String, Login?) -> Bool) {
-        (self.encrypt, self.allows) = (encrypt, allows)
+        self.encrypt = encrypt
+        self.allows = allows
     }
 
     /// Nil if the request may be answered. `authorization` is its header field of that name.

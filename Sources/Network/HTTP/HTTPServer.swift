@@ -30,7 +30,8 @@ package final class HTTPServer: Sendable {
     /// Opens the port, and returns its number: a free one for port 0. Fails with `HTTPPortError`; it can then be tried again.
     /// `respond` is called on `eventLoop`.
     package func listen(at address: Address, access: HTTPAccess? = nil, respond: @escaping Respond) -> EventLoopFuture<Int> {
-        let (state, eventLoop) = (state, eventLoop)
+        let state = state
+        let eventLoop = eventLoop
         return eventLoop.flatSubmit {
             let bootstrap = ServerBootstrap(group: eventLoop)
                 .serverChannelOption(.backlog, value: 64)
@@ -53,7 +54,8 @@ package final class HTTPServer: Sendable {
 
     /// Closes the port and all connections, and ends the thread.
     package func stop() async {
-        let (state, eventLoop) = (state, eventLoop)
+        let state = state
+        let eventLoop = eventLoop
         try? await eventLoop.flatSubmit {
             let channels = state.value.listening + state.value.connections.values
             return EventLoopFuture.andAllComplete(channels.map { $0.close() }, on: eventLoop)

@@ -40,12 +40,15 @@ extension ByteBuffer {
 
     /// Returns the length of the line. Nearly every reply has a number, and a `String` of it would cost more than the rest of a short reply.
     private static func putNumber(_ type: StaticString, _ value: Int64, into line: UnsafeMutableRawBufferPointer) -> Int {
-        var (rest, end) = (value.magnitude, value < 0 ? 2 : 1)
-        (line[0], line[1]) = (type.utf8Start[0], UInt8(ascii: "-"))
+        var rest = value.magnitude
+        var end = value < 0 ? 2 : 1
+        line[0] = type.utf8Start[0]
+        line[1] = UInt8(ascii: "-")
         let start = end
         repeat {
             line[end] = UInt8(ascii: "0") + UInt8(rest % 10)
-            (rest, end) = (rest / 10, end + 1)
+            rest = rest / 10
+            end = end + 1
         } while rest > 0
         line[start..<end].reverse()
         (line[end], line[end + 1]) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))

@@ -6,7 +6,8 @@ package enum WrittenReplies {
         guard let (type, count) = takeLine(&rest), type == "*", count >= 0 else { return nil }
         var items: [[UInt8]] = []
         for _ in 0..<count {
-            var (start, missing): (Int, Int) = (rest.startIndex, 1)
+            let start: Int = rest.startIndex
+            var missing: Int = 1
             while missing > 0 {
                 guard let (type, count) = takeLine(&rest), count <= rest.count else { return nil }
                 missing -= 1

@@ -33,7 +33,8 @@ package struct TransportHandlers {
         onConnected: @escaping () -> Void = {}, onRemoved: @escaping (NodeID, UInt64) -> Void = { _, _ in },
         onUnknownCaller: @escaping (UnknownCaller) -> Void = { _ in }, log: @escaping (String) -> Void
     ) {
-        (self.onConnected, self.onRemoved) = (onConnected, onRemoved)
+        self.onConnected = onConnected
+        self.onRemoved = onRemoved
         self.onUnknownCaller = onUnknownCaller
         self.onEnvelope = onEnvelope
         self.onService = onService
@@ -205,7 +206,10 @@ package final class PeerTransport: NetworkPort {
     /// Listens at another address, and keeps the connections. After a failure it listens nowhere. The next tick opens the datagram socket.
     package func move(to next: Address) -> EventLoopFuture<Void> {
         let channels = listeners + [datagramSocket].compactMap { $0 }
-        (address, listeners, datagramSocket, datagramSender) = (next, [], nil, nil)
+        address = next
+        listeners = []
+        datagramSocket = nil
+        datagramSender = nil
         return EventLoopFuture.andAllComplete(channels.map { $0.close() }, on: eventLoop).assumeIsolated()
             .flatMap { self.listen() }
             .map { self.listeners = $0 }

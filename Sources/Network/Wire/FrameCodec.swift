@@ -110,7 +110,8 @@ package final class FrameCodec {
     }
 
     package func closeFrame(_ frame: OpenFrame, in buffer: inout ByteBuffer) {
-        let (start, end) = (frame.start, buffer.writerIndex)
+        let start = frame.start
+        let end = buffer.writerIndex
         let length = UInt32(end - start - FrameHeader.byteCount(of: frame.version))
         buffer.setInteger(length, at: start + FrameHeader.lengthOffset(of: frame.version), endianness: .little)
         let checksum = Self.checksum(of: buffer, frameAt: start, byteCount: end - start, version: frame.version)

@@ -49,9 +49,13 @@ extension Heartbeat {
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
-        let (ballot, first, chosenUpTo) = (try Ballot(from: &reader), try Slot(from: &reader), try Slot(from: &reader))
-        let (sentAt, lease) = (try Instant(from: &reader), try TimeSpan(leaseFrom: &reader))
-        let (acknowledged, probe) = (try Acknowledgement(from: &reader), try Instant?.readOptional(from: &reader))
+        let ballot = try Ballot(from: &reader)
+        let first = try Slot(from: &reader)
+        let chosenUpTo = try Slot(from: &reader)
+        let sentAt = try Instant(from: &reader)
+        let lease = try TimeSpan(leaseFrom: &reader)
+        let acknowledged = try Acknowledgement(from: &reader)
+        let probe = try Instant?.readOptional(from: &reader)
         let (hasOffer, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(
             ballot: ballot, ballotFirst: first, chosenUpTo: chosenUpTo, sentAt: sentAt, lease: lease, lastAcknowledged: acknowledged,
@@ -78,9 +82,14 @@ extension HeartbeatReply {
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
-        let (ballot, sentAt, acknowledgement) = (try Ballot(from: &reader), try Instant(from: &reader), try Acknowledgement(from: &reader))
-        let (chosenUpTo, appliedUpTo, probe) = (try Slot(from: &reader), try Slot(from: &reader), try Instant(from: &reader))
-        let (hasRoom, level) = (try reader.flag(), try FeatureLevel(from: &reader))
+        let ballot = try Ballot(from: &reader)
+        let sentAt = try Instant(from: &reader)
+        let acknowledgement = try Acknowledgement(from: &reader)
+        let chosenUpTo = try Slot(from: &reader)
+        let appliedUpTo = try Slot(from: &reader)
+        let probe = try Instant(from: &reader)
+        let hasRoom = try reader.flag()
+        let level = try FeatureLevel(from: &reader)
         let reach: UInt8 = reader.version > WireVersion.first ? try reader.integer() : 0
         let (isQuiescent, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(

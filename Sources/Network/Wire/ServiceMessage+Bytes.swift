@@ -136,7 +136,9 @@ extension ServiceMessage {
         case .answer: self = .answer(token: try reader.integer(), try reader.rest("outcome", Outcome.init(bytes:)))
         case .queryRefused: self = .queryRefused(token: try reader.integer(), try Refusal(from: &reader))
         case .snapshotWanted, .logStartWanted:
-            let (atLeast, slot, offset) = (try reader.number(), try reader.number(), try reader.number())
+            let atLeast = try reader.number()
+            let slot = try reader.number()
+            let offset = try reader.number()
             // Two new nodes also speak version 3 between a reconnect and the next hello, so the level is that of the last hello. An older
             // program refuses the snapshot by itself.
             let level = reader.version > WireVersion.first ? try FeatureLevel(from: &reader) : reader.senderLevel

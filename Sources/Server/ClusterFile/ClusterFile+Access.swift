@@ -21,7 +21,8 @@ extension ClusterFile {
 
     /// `users: |` and a line for each, or `users-file: PATH`.
     static func users(from fields: inout YAMLFields) throws(ConfigurationProblem) -> UsersSource? {
-        let (text, path) = (try fields.optionalText("users"), try fields.optionalText("users-file"))
+        let text = try fields.optionalText("users")
+        let path = try fields.optionalText("users-file")
         guard let text else { return path.map { .file($0) } }
         guard path == nil else { throw fields.problem("users-file", "users stand in this file already: keep one of the two") }
         // In YAML, " #" begins a comment anywhere but in a block of text.

@@ -57,7 +57,8 @@ package enum ClusterFile {
             shards.append(try shard(from: &fields, nodes: nodes, usualReplicas: replicas, memory, &placement))
         }
         let settings = try settings(from: &fields)
-        let (encryption, users) = (try encryption(from: &fields), try users(from: &fields))
+        let encryption = try encryption(from: &fields)
+        let users = try users(from: &fields)
         try fields.refuseOthers()
         let cluster = ClusterDescription(
             name: name, nodes: nodes, shards: shards, settings: settings, encryption: encryption, users: users)

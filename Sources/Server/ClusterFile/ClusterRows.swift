@@ -60,7 +60,8 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// A new shard comes behind the one named `after`. Nil deletes the row.
     package mutating func set(_ key: String, to value: String?, after: String? = nil) {
-        let (list, name): (String, String) = (String(key.prefix { $0 != "/" }), String(key.drop { $0 != "/" }.dropFirst()))
+        let list: String = String(key.prefix { $0 != "/" })
+        let name: String = String(key.drop { $0 != "/" }.dropFirst())
         var all: [String] = names(list).filter { $0 != name || value != nil }
         if value != nil, !all.contains(name) { all.insert(name, at: all.firstIndex { $0 == after }.map { $0 + 1 } ?? all.count) }
         values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")
@@ -97,7 +98,8 @@ package struct ClusterRows: Hashable, Sendable {
             result.values[key] = edited.values[key]
         }
         for list in Self.lists {
-            let (own, other) = (names(list), edited.names(list))
+            let own = names(list)
+            let other = edited.names(list)
             let takesOrder = other != original.names(list) && Set(other).isSuperset(of: own)
             let all = (takesOrder ? other : own + other.filter { !own.contains($0) }).filter { result.values["\(list)/\($0)"] != nil }
             result.values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")

@@ -28,7 +28,8 @@ package struct ParsedFile: Sendable {
         let order: [String] = new.listedKeys
         for key in new.keys(changedSince: rows) {
             let previous: Int? = order.firstIndex(of: key).flatMap { $0 > 0 ? Self.index(of: order[$0 - 1], in: lines) : nil }
-            let (own, isSetting): (Int?, Bool) = (Self.index(of: key, in: lines), key.hasPrefix("settings/"))
+            let own: Int? = Self.index(of: key, in: lines)
+            let isSetting: Bool = key.hasPrefix("settings/")
             let indent: String = isSetting ? "" : (own ?? previous).map { String(lines[$0].prefix { $0 == " " }) } ?? "  "
             let start: Int = own ?? (isSetting ? nil : previous.map { $0 + 1 }) ?? lines.count
             let line: [String] = new.values[key].map { ["\(indent)\(key.drop { $0 != "/" }.dropFirst()): \($0)"] } ?? []

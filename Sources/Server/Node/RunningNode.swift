@@ -26,13 +26,15 @@ package final class RunningNode: Sendable {
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
         control: ProcessControl? = nil
     ) async throws(ExitFailure) {
-        let (loopCount, range) = (eventLoops ?? LoopPlacement.defaultCount(), LoopPlacement.countRange)
+        let loopCount = eventLoops ?? LoopPlacement.defaultCount()
+        let range = LoopPlacement.countRange
         guard range.contains(loopCount) else {
             throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
         }
         let openFiles = OpenFiles.withRaisedLimit()
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
-        let (cluster, node) = (configuration.cluster, configuration.node)
+        let cluster = configuration.cluster
+        let node = configuration.node
         let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
         let isNew: Bool = NodeUsers.isNew(directory, hasMap: configuration.copy != nil)
         let userChanges: UserChanges = try NodeUsers.copy(in: directory)

@@ -40,7 +40,8 @@ extension LoopMember {
     package func ask<Answer: Sendable>(
         _ index: Int, _ question: @escaping @Sendable (Self, @escaping (Answer) -> Void) -> Void, completion: @escaping (Answer) -> Void
     ) {
-        let (origin, completion) = (loop.index, NIOLoopBound(completion, eventLoop: loop.eventLoop))
+        let origin = loop.index
+        let completion = NIOLoopBound(completion, eventLoop: loop.eventLoop)
         on(index) { member in
             question(member) { answer in member.on(origin) { _ in completion.value(answer) } }
         }

@@ -39,7 +39,8 @@ package struct DurationHistogram: Hashable, Sendable {
     package func quantile(_ share: Double) -> Double? {
         let rank = share * Double(count)
         guard rank > 0 else { return nil }
-        var (below, lower) = (0.0, 0.0)
+        var below = 0.0
+        var lower = 0.0
         for (bound, count) in zip(Self.bounds, counts) {
             let upper = Double(bound) / 1e9
             if count > 0, below + Double(count) >= rank { return lower + (upper - lower) * (rank - below) / Double(count) }

@@ -4,7 +4,10 @@ package struct BenchFailure: Error, Hashable, Sendable, CustomStringConvertible 
     /// Whether the request itself is at fault, and not the servers.
     package let isUsage: Bool
 
-    package init(_ description: String, isUsage: Bool = false) { (self.description, self.isUsage) = (description, isUsage) }
+    package init(_ description: String, isUsage: Bool = false) {
+        self.description = description
+        self.isUsage = isUsage
+    }
 
     static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsage: true) }
 }

@@ -67,8 +67,11 @@ struct Import: ParsableCommand {
 
     func run() throws {
         var options: ClusterImport.Options = ClusterImport.Options()
-        (options.cutsOver, options.isWithoutSource) = (cutOver, withoutSource)
-        (options.flushes, options.merges, options.skipsUnsupported) = (flush, merge, skipUnsupported)
+        options.cutsOver = cutOver
+        options.isWithoutSource = withoutSource
+        options.flushes = flush
+        options.merges = merge
+        options.skipsUnsupported = skipUnsupported
         let server: SourceServer? = try SourceServer(
             url: from, password: ProcessInfo.processInfo.environment["DECREE_SOURCE_PASSWORD"], authorityPath: sourceTls,
             certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil) })

@@ -51,7 +51,8 @@ struct Serve: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let (node, data): (String, String) = (node ?? SingleNode.name, data ?? SingleNode.directory)
+        let node: String = node ?? SingleNode.name
+        let data: String = data ?? SingleNode.directory
         if config == nil, join == nil {
             let isNew: Bool = !FileManager.default.fileExists(atPath: data + "/cluster.yaml")
             let address: String = try SingleNode.prepare(data + "/cluster.yaml", node: node, port: port)

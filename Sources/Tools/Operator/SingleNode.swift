@@ -50,7 +50,8 @@ package enum SingleNode {
 
     /// Where commands look for a node: at the demo's first port, or at this one if only that is in use.
     package static var usualEndpoint: String {
-        let (demo, single): (Address, Address) = (Address(host: "127.0.0.1", port: 7001), Address(host: "127.0.0.1", port: port))
+        let demo: Address = Address(host: "127.0.0.1", port: 7001)
+        let single: Address = Address(host: "127.0.0.1", port: port)
         return (PortCheck.isFree(demo) && !PortCheck.isFree(single) ? single : demo).description
     }
 }

@@ -79,7 +79,8 @@ package final class Exploration {
         try forEachSuccessor(of: world) { step in
             transitions += 1
             guard let state = step.state, reached.insert(state, reachedFrom: index), let node = step.node else { return }
-            let (before, after) = (tables[node].summaries[world[node]], tables[node].summaries[state[node]])
+            let before = tables[node].summaries[world[node]]
+            let after = tables[node].summaries[state[node]]
             guard after.differsInWhatIsJudged(from: before) else { return }
             do throws(Violation) {
                 let properties = properties(of: state)

@@ -54,7 +54,9 @@ package struct LogExploration {
 
     /// Searches breadth first, so the way to a violation is a shortest one.
     private static func search<State: LogState>(from first: State, statesMax: Int) throws -> Result {
-        var (states, seen, transitions): ([State], Set<State>, Int) = ([first], [first], 0)
+        var states: [State] = [first]
+        var seen: Set<State> = [first]
+        var transitions: Int = 0
         // For each state after the first, how the search has reached it.
         var origins: [(parent: Int, event: State.Event)] = []
         func events(to state: Int) -> [State.Event] { state == 0 ? [] : events(to: origins[state - 1].parent) + [origins[state - 1].event] }

@@ -64,5 +64,12 @@ struct ReplicaState: Hashable {
     var restarts: Int { Int(group.identity.boot.rawValue) - 1 }
     var table: Slot { group.appliedUpTo }
 
-    mutating func refill() { (timeOuts, commands, heartbeats, reads, handovers, changes) = (0, 0, 0, 0, 0, 0) }
+    mutating func refill() {
+        timeOuts = 0
+        commands = 0
+        heartbeats = 0
+        reads = 0
+        handovers = 0
+        changes = 0
+    }
 }

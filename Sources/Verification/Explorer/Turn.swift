@@ -68,8 +68,12 @@ struct Turn {
     private mutating func handle(_ message: Message) {
         let (ballot, first): (Ballot, Slot)
         switch message {
-        case .accept(let message): (ballot, first) = (message.ballot, message.ballotFirst)
-        case .heartbeat(let message): (ballot, first) = (message.ballot, message.ballotFirst)
+        case .accept(let message):
+            ballot = message.ballot
+            first = message.ballotFirst
+        case .heartbeat(let message):
+            ballot = message.ballot
+            first = message.ballotFirst
         default: return
         }
         if state.heard.map({ $0.ballot < ballot }) ?? true { state.heard = ReplicaState.Heard(ballot: ballot, first: first) }

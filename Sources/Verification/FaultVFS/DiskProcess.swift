@@ -35,7 +35,8 @@ package struct DiskProcess: Sendable {
 
     /// Writes a whole file over itself, in pieces.
     package func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(DiskError) {
-        let (file, pieceBytes) = (try file(path), 1 << 16)
+        let file = try file(path)
+        let pieceBytes = 1 << 16
         var offset = 0
         while true {
             let start = offset

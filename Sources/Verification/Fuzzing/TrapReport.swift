@@ -42,7 +42,8 @@ enum TrapReport {
     private static func install() -> [Int32: sigaction] {
         var previous: [Int32: sigaction] = [:]
         for number in [SIGTRAP, SIGILL, SIGSEGV, SIGBUS, SIGFPE, SIGABRT] {
-            var (action, old) = (sigaction(), sigaction())
+            var action = sigaction()
+            var old = sigaction()
             action.__sigaction_handler.sa_handler = { TrapReport.handle($0) }
             action.sa_flags = SA_ONSTACK
             sigaction(number, &action, &old)

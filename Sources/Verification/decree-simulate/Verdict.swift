@@ -47,7 +47,11 @@ struct Verdict {
         switch parts[0] {
         case "began":
             let numbers = parts[1].split(separator: " ").compactMap { Int($0) }
-            if numbers.count == 3 { (nodes, shards, loadMilliseconds) = (numbers[0], numbers[1], numbers[2]) }
+            if numbers.count == 3 {
+                nodes = numbers[0]
+                shards = numbers[1]
+                loadMilliseconds = numbers[2]
+            }
         case "struck":
             if words.count == 2, let number = Int(words[0]) { strikes.append((number, words[1])) }
         case "broke":

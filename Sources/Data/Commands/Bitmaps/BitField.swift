@@ -16,7 +16,8 @@ struct BitField: Hashable, Sendable {
         var type = width | (isSigned ? 0x80 : 0)
         coder.number(&offset)
         coder.number(&type)
-        (width, isSigned) = (type & 0x7F, type & 0x80 != 0)
+        width = type & 0x7F
+        isSigned = type & 0x80 != 0
         coder.require(hasValidWidth, "the width of a bit field")
     }
 
@@ -93,7 +94,8 @@ struct BitFieldOperation: Hashable, Sendable {
     mutating func operands(_ coder: inout OperandCoder) {
         var head = action == .get ? 0 : action.rawValue | overflow.rawValue << 4
         coder.number(&head)
-        (action, overflow) = (Action(rawValue: head & 0xF) ?? .get, Overflow(rawValue: head >> 4) ?? .wrap)
+        action = Action(rawValue: head & 0xF) ?? .get
+        overflow = Overflow(rawValue: head >> 4) ?? .wrap
         coder.require(head == 0 || action != .get && overflow.rawValue == head >> 4, "the operation on a bit field")
         field.operands(&coder)
         if action != .get { coder.number(&number) }
@@ -153,7 +155,8 @@ extension BitField {
     /// A type such as `i16` or `u8`, and an offset. An offset that begins with `#` counts in fields of this width.
     init(_ options: inout CommandOptions) throws(RequestError) {
         let arguments = options.request.arguments
-        let (type, position) = (arguments[try options.next()], arguments[try options.next()])
+        let type = arguments[try options.next()]
+        let position = arguments[try options.next()]
         let width = Int64(digits: UnsafeRawBufferPointer(rebasing: type.dropFirst())) ?? 0
         self.init(width: UInt8(clamping: width), isSigned: type.first == UInt8(ascii: "i"))
         guard isSigned || type.first == UInt8(ascii: "u"), hasValidWidth else {

@@ -61,7 +61,8 @@ struct FindBit: ReadOperation {
         "bitpos", arity: -3, [.readonly], keys: .reads, .bitmap, since: "2.8.7", complexity: "O(N)",
         "Finds the first bit of a value that is 1, or 0."
     ) {
-        let (key, bit) = (try $0.key(1), try $0.integer(2))
+        let key = try $0.key(1)
+        let bit = try $0.integer(2)
         guard 0...1 ~= bit else { throw RequestError("ERR The bit argument must be 1 or 0.") }
         guard $0.count <= 6 else { throw RequestError.syntax }
         return .read(FindBit(key: key, isOne: bit == 1, range: try ValueRange($0, from: 3)), .integer)

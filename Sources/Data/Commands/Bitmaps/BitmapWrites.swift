@@ -11,7 +11,8 @@ struct ChangeBits: WriteOperation {
             "setbit", arity: 4, .slowWrite, keys: .readsAndUpdates, .bitmap, since: "2.2.0",
             "Sets a bit of a value, and returns the previous one. Creates the key if it doesn't exist."
         ) {
-            let (key, field) = (try $0.key(1), try BitField($0, bitAt: 2))
+            let key = try $0.key(1)
+            let field = try BitField($0, bitAt: 2)
             guard let bit = $0.arguments.integer(3), 0...1 ~= bit else { throw RequestError("ERR bit is not an integer or out of range") }
             let change = ChangeBits(key: key, operations: [BitFieldOperation(field: field, action: .set, number: bit)])
             return try change.command(for: $0, .firstInteger)
@@ -28,7 +29,9 @@ struct ChangeBits: WriteOperation {
 
     /// `BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value | INCRBY type offset amount …]`
     private static func parse(_ request: CommandRequest, isReadOnly: Bool) throws(RequestError) -> ParsedCommand {
-        var (change, options, overflow) = (ChangeBits(key: try request.key(1)), request.options(from: 2), BitFieldOperation.Overflow.wrap)
+        var change = ChangeBits(key: try request.key(1))
+        var options = request.options(from: 2)
+        var overflow = BitFieldOperation.Overflow.wrap
         while options.hasMore {
             if options.take("OVERFLOW", operands: 1) {
                 let next: BitFieldOperation.Overflow? = options.take(["WRAP": .wrap, "SAT": .saturate, "FAIL": .fail])
@@ -39,7 +42,8 @@ struct ChangeBits: WriteOperation {
             } else {
                 let isSet = options.take("SET", operands: 3)
                 guard isSet || options.take("INCRBY", operands: 3) else { throw .syntax }
-                let (field, number) = (try BitField(&options), try options.integer())
+                let field = try BitField(&options)
+                let number = try options.integer()
                 change.operations.append(BitFieldOperation(field: field, action: isSet ? .set : .add, number: number, overflow: overflow))
             }
         }
@@ -97,7 +101,8 @@ struct CombineBits: WriteOperation {
         guard operation != .not || request.count == 4 else {
             throw RequestError("ERR BITOP NOT must be called with a single source key.")
         }
-        let (destination, sources) = (try request.key(2), needed(try request.keys(from: 3), for: operation))
+        let destination = try request.key(2)
+        let sources = needed(try request.keys(from: 3), for: operation)
         return .write(CombineBits(operation: operation, destination: destination, sources: sources), .integer)
     }
 

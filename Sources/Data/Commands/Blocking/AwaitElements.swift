@@ -13,7 +13,10 @@ package struct AwaitElements: ReadOperation, Hashable {
     package var hasWaited: Bool
 
     package init(keys: [Key] = [], arrival: Int64 = 0, awaited: Blocking.Awaited = .elements(.list), hasWaited: Bool = false) {
-        (self.keys, self.arrival, self.awaited, self.hasWaited) = (keys, arrival, awaited, hasWaited)
+        self.keys = keys
+        self.arrival = arrival
+        self.awaited = awaited
+        self.hasWaited = hasWaited
     }
 
     package init(_ blocking: Blocking, arrival: Int64) {
@@ -35,7 +38,9 @@ package struct AwaitElements: ReadOperation, Hashable {
     package var code: OperationCode { .collection(6) }
 
     package mutating func operands(_ coder: inout OperandCoder) {
-        var (signedKind, ids, group) = (Int8(kind.rawValue) * (hasWaited ? -1 : 1), ids, group)
+        var signedKind = Int8(kind.rawValue) * (hasWaited ? -1 : 1)
+        var ids = ids
+        var group = group
         coder.keys(&keys, .read)
         coder.trailingString(&group)
         coder.number(&arrival)
@@ -74,7 +79,10 @@ package struct StopAwaiting: ReadOperation {
     /// As in the client's `AwaitElements`.
     package var arrival: Int64
 
-    package init(keys: [Key] = [], arrival: Int64 = 0) { (self.keys, self.arrival) = (keys, arrival) }
+    package init(keys: [Key] = [], arrival: Int64 = 0) {
+        self.keys = keys
+        self.arrival = arrival
+    }
 
     package var code: OperationCode { .collection(9) }
 

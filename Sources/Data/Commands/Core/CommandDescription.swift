@@ -72,8 +72,15 @@ package struct CommandDescription: Sendable {
         _ name: String, arity: Int, _ flags: [Flag], keys: KeyPositions, _ group: Group, categories: [Category]?, tips: [Tip],
         since: String, complexity: String, _ summary: String
     ) {
-        (self.name, self.arity, self.flags, self.keys, self.group) = (name, arity, flags, keys, group)
-        (self.tips, self.since, self.complexity, self.summary) = (tips, since, complexity, summary)
+        self.name = name
+        self.arity = arity
+        self.flags = flags
+        self.keys = keys
+        self.group = group
+        self.tips = tips
+        self.since = since
+        self.complexity = complexity
+        self.summary = summary
         var all = (categories ?? group.categories) + [flags.contains(.fast) ? .fast : .slow]
         if flags.contains(.write) { all.append(.write) }
         // What a script reads is unknown.

@@ -21,9 +21,13 @@ package final class CommandParser: Sendable {
         keyBytesMax: Int, valueBytesMax: Int, commandBytesMax: Int, restoredBytesMax: Int = 0, searchedMembersMax: Int = .max,
         wallClockMicroseconds: @escaping @Sendable () -> UInt64, random: @escaping @Sendable () -> UInt64
     ) {
-        (self.keyBytesMax, self.valueBytesMax, self.commandBytesMax) = (keyBytesMax, valueBytesMax, commandBytesMax)
+        self.keyBytesMax = keyBytesMax
+        self.valueBytesMax = valueBytesMax
+        self.commandBytesMax = commandBytesMax
         self.restoredBytesMax = max(restoredBytesMax, commandBytesMax)
-        (self.searchedMembersMax, self.wallClockMicroseconds, self.random) = (searchedMembersMax, wallClockMicroseconds, random)
+        self.searchedMembersMax = searchedMembersMax
+        self.wallClockMicroseconds = wallClockMicroseconds
+        self.random = random
     }
 
     /// Requires that the arguments have the command's arity.
@@ -58,10 +62,16 @@ package final class CommandParser: Sendable {
     private func checkSize(of parsed: ParsedCommand) throws(RequestError) {
         let (byteCount, noun): (Int, String)
         switch parsed {
-        case .write(let write, _): (byteCount, noun) = (write.byteCount, "write")
-        case .read(let read, _): (byteCount, noun) = (read.byteCount, "read")
+        case .write(let write, _):
+            byteCount = write.byteCount
+            noun = "write"
+        case .read(let read, _):
+            byteCount = read.byteCount
+            noun = "read"
         case .blocking(let command, _): return try checkSize(of: command)
-        case .keyspace(.scan(_, _, let pattern?, _), _, _), .keyspace(.keys(let pattern), _, _): (byteCount, noun) = (pattern.count, "read")
+        case .keyspace(.scan(_, _, let pattern?, _), _, _), .keyspace(.keys(let pattern), _, _):
+            byteCount = pattern.count
+            noun = "read"
         case .get, .keyspace, .reply: return
         }
         // A procedure logs only the effects, which may be much shorter.

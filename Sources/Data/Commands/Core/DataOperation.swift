@@ -150,8 +150,11 @@ package struct OperationContext {
     let answerBytesMax: Int
 
     package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, answerBytesMax: Int) {
-        (self.slot, self.now, self.valueBytesMax) = (slot, now, valueBytesMax)
-        (self.isSecondLevel, self.answerBytesMax) = (isSecondLevel, answerBytesMax)
+        self.slot = slot
+        self.now = now
+        self.valueBytesMax = valueBytesMax
+        self.isSecondLevel = isSecondLevel
+        self.answerBytesMax = answerBytesMax
     }
 }
 
@@ -160,7 +163,10 @@ package struct Quoting {
     private let quote: (Bytes) -> String
     private let countMax: Int
 
-    package init(countMax: Int = 4, _ quote: @escaping (Bytes) -> String) { (self.quote, self.countMax) = (quote, countMax) }
+    package init(countMax: Int = 4, _ quote: @escaping (Bytes) -> String) {
+        self.quote = quote
+        self.countMax = countMax
+    }
 
     package func callAsFunction(_ bytes: Bytes) -> String { quote(bytes) }
 

@@ -42,7 +42,9 @@ package struct OperandCoder {
     fileprivate var failure: CodingError?
 
     @inline(__always) fileprivate init(_ task: Task, _ code: OperationCode, _ lists: Lists? = nil) {
-        (self.task, isCollection, self.lists) = (task, code.isCollection, lists)
+        self.task = task
+        isCollection = code.isCollection
+        self.lists = lists
     }
 
     private var isDecoding: Bool { task == .read || task == .distribute }

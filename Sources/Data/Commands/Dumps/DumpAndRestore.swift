@@ -80,7 +80,9 @@ package struct Restore: WriteOperation {
 
     /// `RESTORE key milliseconds payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`
     private static func parse(_ request: CommandRequest) throws -> any WriteOperation {
-        var (replaces, unit, options) = (false, TimeUnit.milliseconds, request.options(from: 4))
+        var replaces = false
+        var unit = TimeUnit.milliseconds
+        var options = request.options(from: 4)
         while let word = options.word() {
             switch word {
             case "REPLACE": replaces = true
@@ -90,7 +92,9 @@ package struct Restore: WriteOperation {
             default: throw RequestError.syntax
             }
         }
-        let (key, given, number) = (try request.key(1), try request.timeToLive(2, unit), try request.integer(2))
+        let key = try request.key(1)
+        let given = try request.timeToLive(2, unit)
+        let number = try request.integer(2)
         guard number >= 0 else { throw RequestError("ERR Invalid TTL value, must be >= 0") }
         let timeToLive = number == 0 ? nil : given
         let collection: FlatCollection<[Bytes]>

@@ -40,13 +40,15 @@ package struct KeyExport {
             case .list: ListPositions.all
             case .stream: StreamSubkey.entries
             }
-        var (page, byteCount): ([Element], Int) = ([], 0)
+        var page: [Element] = []
+        var byteCount: Int = 0
         try rows.forEachElement(in: range, of: collection) { element in
             page.append(element)
             byteCount += element.subkey.count + element.value.count
             if page.count == Self.entriesMax || byteCount >= RDBPiece.bytesMax {
                 try body(page)
-                (page, byteCount) = ([], 0)
+                page = []
+                byteCount = 0
             }
             return true
         }

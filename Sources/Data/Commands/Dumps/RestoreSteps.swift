@@ -11,11 +11,13 @@ struct RestoreSteps {
 
     /// Returns whether the key has the collection now.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, slot: UInt64) throws -> Bool {
-        let (strings, numbers) = (collection.strings, collection.numbers)
+        let strings = collection.strings
+        let numbers = collection.numbers
         guard collection.kind != .sortedSet else {
             return try SortedSetDraft.proceed(&progress, for: key, expiry: expiry, on: &rows, slot: slot) { draft, progress, rows in
                 try Self.forEach(below: strings.count, &progress, work: Work.lookUp + Work.write) { index in
-                    let (subkey, score) = (MemberSubkey.of(strings[index]), Score(operand: numbers[index]))
+                    let subkey = MemberSubkey.of(strings[index])
+                    let score = Score(operand: numbers[index])
                     let old = try rows.element(subkey, of: draft.set.header).map(Score.init(bytes:))
                     if old?.number != score.number { try draft.put(score, at: subkey, insteadOf: old, in: &rows) }
                 }
@@ -42,12 +44,14 @@ struct RestoreSteps {
     private static func forEach(below end: Int, _ progress: inout WriteProgress, work: Int, _ body: (Int) throws -> Void) rethrows -> Bool {
         let indexes = progress.count..<min(end, progress.count + progress.affordable(work))
         for index in indexes { try body(index) }
-        (progress.count, progress.room) = (indexes.upperBound, progress.room - indexes.count * work)
+        progress.count = indexes.upperBound
+        progress.room = progress.room - indexes.count * work
         return progress.count == end
     }
 
     private func addFields(to hash: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
-        let (strings, times) = (collection.strings, collection.numbers)
+        let strings = collection.strings
+        let times = collection.numbers
         let work = times.isEmpty ? Work.lookUp + Work.write : OpenCollection.fieldExpiryWork
         return try Self.forEach(below: strings.count / 2, &progress, work: work) { index in
             let field = MemberSubkey.of(strings[2 * index])
@@ -76,7 +80,8 @@ struct RestoreSteps {
         let rest = reader
         reader.skippedPending = []
         try rows.addGroups(reader.groups(), to: &stream)
-        (progress.phase, progress.count) = (2, 0)
+        progress.phase = 2
+        progress.count = 0
         return try addPending(rest, to: &stream, &progress, in: &rows)
     }
 
@@ -84,7 +89,8 @@ struct RestoreSteps {
     private func addPending(
         _ reader: Reader, to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows
     ) throws -> Bool {
-        var (reader, doneCount) = (reader, progress.count)
+        var reader = reader
+        var doneCount = progress.count
         reader.skippedPending = []
         let consumers = try reader.groups().flatMap { group in group.consumers.map { (group: group.name, name: $0.name) } }
         for (consumer, numbers) in zip(consumers, reader.skippedPending ?? []) {
@@ -101,7 +107,8 @@ struct RestoreSteps {
             group.state.pendingCount += UInt64(count)
             try group.save(in: &rows)
             stream = group.stream
-            (progress.count, progress.room) = (progress.count + count, progress.room - count * OpenGroup.pendingWork)
+            progress.count = progress.count + count
+            progress.room = progress.room - count * OpenGroup.pendingWork
             guard left.numbers.isEmpty, progress.room > 0 else { return false }
         }
         return true

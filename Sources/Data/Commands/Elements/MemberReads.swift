@@ -58,7 +58,8 @@ struct MemberScan: ReadOperation {
     {
         DataCommand(name, arity: -3, [.readonly], keys: .reads, group, tips: [.anyOutput], since: "2.8.0", summary) {
             let cursor: MemberCursor = MemberCursor(try $0.cursor(2))
-            var (scan, options) = (MemberScan(kind: kind, cursor: cursor.hash), $0.options(from: 3))
+            var scan = MemberScan(kind: kind, cursor: cursor.hash)
+            var options = $0.options(from: 3)
             while let word = options.word() {
                 switch word {
                 case "NOVALUES" where kind == .hash, "NOSCORES" where kind == .sortedSet: scan.omitsValues = true
@@ -90,16 +91,20 @@ struct MemberScan: ReadOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return .page(next: 0, keys: []) }
         let limit = min(max(Int(clamping: count), 1), scanCountMax)
-        let (glob, due) = (pattern.map { Glob($0) }, try rows.dueFields(of: collection))
+        let glob = pattern.map { Glob($0) }
+        let due = try rows.dueFields(of: collection)
         var answer: [Bytes] = []
-        var (seen, last, isAtEnd) = (0, UInt64(0), true)
+        var seen = 0
+        var last = UInt64(0)
+        var isAtEnd = true
         try rows.forEachElement(in: ElementRange(from: MemberSubkey.from(cursor), to: MemberSubkey.all.upper), of: collection) { element in
             let hash = MemberSubkey.hash(at: element.subkey)
             if seen >= limit, hash != last {
                 isAtEnd = false
                 return false
             }
-            (seen, last) = (seen + 1, hash)
+            seen = seen + 1
+            last = hash
             let member = MemberSubkey.member(element.subkey)
             guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return true }
             answer.append(member)
@@ -134,7 +139,8 @@ struct RandomMembers: ReadOperation {
         DataCommand(name, arity: -2, [.readonly], keys: .reads, group, tips: [.anyOutput], since: since, complexity: "O(N)", summary) {
             let key = try $0.key(1)
             if $0.count == 2 { return .read(RandomMembers(key: key, kind: kind, seed: $0.parser.random(), isSingle: true), .value) }
-            let (count, withValues) = (try $0.integer(2), $0.count > 3)
+            let count = try $0.integer(2)
+            let withValues = $0.count > 3
             guard count.magnitude <= Int64.max / 2 else { throw RequestError("ERR value is out of range") }
             guard !withValues || $0.count == 4 && kind != .set && $0.isWord(3, kind == .hash ? "WITHVALUES" : "WITHSCORES") else {
                 throw RequestError.syntax

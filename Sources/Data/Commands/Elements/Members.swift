@@ -33,7 +33,8 @@ extension ReadableRows {
     func element(atIndex index: UInt64, in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstLimit) throws
         -> Element?
     {
-        var (rest, found) = (index, Element?.none)
+        var rest = index
+        var found = Element?.none
         try forEachElement(in: range, of: collection, expected: expected) {
             if rest == 0 { found = $0 } else { rest -= 1 }
             return found == nil

@@ -40,7 +40,9 @@ struct OpenCollection {
     init(draft progress: WriteProgress, _ kind: Collection.Kind, for key: Key, in rows: inout some Rows) {
         self.key = key
         header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollection())
-        (isNew, isChanged, hasOtherExpiry) = (true, true, kind == .hash && !header.details.isEmpty)
+        isNew = true
+        isChanged = true
+        hasOtherExpiry = kind == .hash && !header.details.isEmpty
     }
 
     /// Replaces the key's value and TTL.
@@ -85,7 +87,10 @@ struct ElementRemoval {
     let subkey: Bytes
     let checksum: UInt64
 
-    init(_ element: Element) { (subkey, checksum) = (element.subkey, Element.checksum(element.subkey, element.value)) }
+    init(_ element: Element) {
+        subkey = element.subkey
+        checksum = Element.checksum(element.subkey, element.value)
+    }
 }
 
 extension ReadableRows {

@@ -11,7 +11,10 @@ struct GeoPoint: Hashable {
     var longitude: Double
     var latitude: Double
 
-    init(longitude: Double, latitude: Double) { (self.longitude, self.latitude) = (longitude, latitude) }
+    init(longitude: Double, latitude: Double) {
+        self.longitude = longitude
+        self.latitude = latitude
+    }
 
     /// `longitude latitude`, from `index` on.
     init(_ request: CommandRequest, at index: Int) throws(RequestError) {
@@ -61,10 +64,15 @@ struct GeoPoint: Hashable {
 
     /// The mean of the points' directions from the middle of the earth.
     init(middleOf points: [GeoPoint]) {
-        var (x, y, z): (Double, Double, Double) = (0, 0, 0)
+        var x: Double = 0
+        var y: Double = 0
+        var z: Double = 0
         for point in points {
-            let (longitude, latitude): (Double, Double) = (Self.radians(point.longitude), Self.radians(point.latitude))
-            (x, y, z) = (x + cos(latitude) * cos(longitude), y + cos(latitude) * sin(longitude), z + sin(latitude))
+            let longitude: Double = Self.radians(point.longitude)
+            let latitude: Double = Self.radians(point.latitude)
+            x = x + cos(latitude) * cos(longitude)
+            y = y + cos(latitude) * sin(longitude)
+            z = z + sin(latitude)
         }
         let latitude: Double = atan2(z, (x * x + y * y).squareRoot()) * 180 / .pi
         self.init(longitude: atan2(y, x) * 180 / .pi, latitude: min(max(latitude, -Self.latitudeMax), Self.latitudeMax))
@@ -93,7 +101,11 @@ struct GeoCell: Hashable {
 
     var sideCount: Int { 1 << steps }
 
-    init(steps: Int, column: UInt32, row: UInt32) { (self.steps, self.column, self.row) = (steps, column, row) }
+    init(steps: Int, column: UInt32, row: UInt32) {
+        self.steps = steps
+        self.column = column
+        self.row = row
+    }
 
     init(of point: GeoPoint, steps: Int = stepsMax, latitudeMax: Double = GeoPoint.latitudeMax) {
         self.steps = steps

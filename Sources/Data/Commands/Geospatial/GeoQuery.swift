@@ -37,9 +37,13 @@ struct GeoQuery: Equatable, Sendable {
 
     /// The numbers that its center and its area do not use are 0. A member or the corners of a polygon follow as a string.
     mutating func operands(_ coder: inout OperandCoder) {
-        var (member, longitude, latitude) = (Bytes?.none, Score(0), Score(0))
+        var member = Bytes?.none
+        var longitude = Score(0)
+        var latitude = Score(0)
         switch center {
-        case .point(let point): (longitude, latitude) = (Score(point.longitude), Score(point.latitude))
+        case .point(let point):
+            longitude = Score(point.longitude)
+            latitude = Score(point.latitude)
         case .member(let name): member = name
         }
         var (shape, across, up): (UInt8, Score, Score) =
@@ -82,9 +86,11 @@ struct GeoQuery: Equatable, Sendable {
             case .member(let member): try rows.score(of: member, in: set).map(GeoPoint.init)
             }
         guard let origin else { return .failure(.noCenterMember) }
-        var (matches, room): ([Match], Int) = ([], min(candidatesMax, .max - 1))
+        var matches: [Match] = []
+        var room: Int = min(candidatesMax, .max - 1)
         search: for scores in area.cells(around: origin).map(\.scores) {
-            let (lower, upper) = (Score(Double(scores.lowerBound)), Score(Double(scores.upperBound)))
+            let lower = Score(Double(scores.lowerBound))
+            let upper = Score(Double(scores.upperBound))
             let bounds = SortedSetRange.Bounds.scores(.init(kind: .inclusive, value: lower), .init(kind: .exclusive, value: upper))
             let range = SortedSetRange(bounds: bounds, count: Int64(room) + 1)
             guard let candidates = try rows.scoredMembers(in: range, of: set) else { return .failure(.answersTooLarge) }

@@ -138,7 +138,9 @@ private struct GeoRequest {
         }
         // With a count, Redis returns the nearest members.
         if hasCount, !query.takesAny, query.order == .unsorted { query.order = .nearestFirst }
-        (query.key, query.center, query.area) = (try request.key(syntax == .searchAndStore ? 2 : 1), center, area)
+        query.key = try request.key(syntax == .searchAndStore ? 2 : 1)
+        query.center = center
+        query.area = area
     }
 
     private mutating func takeOption(from options: inout CommandOptions, _ syntax: Syntax, takesStoreOption: Bool) throws {
@@ -149,10 +151,16 @@ private struct GeoRequest {
         case "ASC": query.order = .nearestFirst
         case "DESC": query.order = .farthestFirst
         case "ANY": query.takesAny = true
-        case "COUNT": (query.countMax, hasCount) = (Int(try options.integer(from: 1, else: "ERR COUNT must be > 0")), true)
+        case "COUNT":
+            query.countMax = Int(try options.integer(from: 1, else: "ERR COUNT must be > 0"))
+            hasCount = true
         case "STOREDIST" where syntax == .searchAndStore: storesDistance = true
-        case "STORE" where takesStoreOption: (destination, storesDistance) = (try options.key(), false)
-        case "STOREDIST" where takesStoreOption: (destination, storesDistance) = (try options.key(), true)
+        case "STORE" where takesStoreOption:
+            destination = try options.key()
+            storesDistance = false
+        case "STOREDIST" where takesStoreOption:
+            destination = try options.key()
+            storesDistance = true
         case "FROMMEMBER" where center == nil: center = .member(try options.bytes())
         case "FROMLONLAT" where center == nil && options.remainingCount >= 2: center = .point(try options.point())
         case "BYPOLYGON" where area == nil && options.hasMore && !takesStoreOption: try takePolygon(from: &options)

@@ -154,7 +154,8 @@ struct HashSetWithTTL: WriteOperation {
     static let commands: [DataCommand] = .single(
         "hsetex", arity: -6, .fastWrite, keys: .updates, .hash, since: "8.0.0", complexity: "O(N)", "Sets fields, which expire at a time."
     ) {
-        var (set, options) = (HashSetWithTTL(), $0.options(from: 2))
+        var set = HashSetWithTTL()
+        var options = $0.options(from: 2)
         while options.hasMore, !$0.isWord(options.index, "FIELDS") {
             if let condition: ExistenceCondition = options.take(["FNX": .ifNoneExists, "FXX": .ifAllExist]) {
                 guard set.condition == .always || set.condition == condition else { throw RequestError.syntax }
@@ -242,7 +243,8 @@ struct HashTimes: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let hash = try rows.collection(of: key, .hash) else { return .integers(fields.map { _ in noSuchField }) }
-        let (due, now) = (try rows.dueFields(of: hash), max(context.now, rows.time))
+        let due = try rows.dueFields(of: hash)
+        let now = max(context.now, rows.time)
         return .integers(
             try fields.map { name in
                 let subkey = MemberSubkey.of(name)

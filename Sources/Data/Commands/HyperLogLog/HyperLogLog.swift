@@ -56,7 +56,10 @@ package struct HyperLogLog: Hashable {
 
     private static func tau(_ start: Double) -> Double {
         guard start != 0, start != 1 else { return 0 }
-        var (x, y, sum, before) = (start, 1.0, 1 - start, Double.nan)
+        var x = start
+        var y = 1.0
+        var sum = 1 - start
+        var before = Double.nan
         while sum != before {
             x = x.squareRoot()
             before = sum
@@ -68,7 +71,10 @@ package struct HyperLogLog: Hashable {
 
     private static func sigma(_ start: Double) -> Double {
         guard start != 1 else { return .infinity }
-        var (x, y, sum, before) = (start, 1.0, start, Double.nan)
+        var x = start
+        var y = 1.0
+        var sum = start
+        var before = Double.nan
         while sum != before {
             x *= x
             before = sum
@@ -117,16 +123,19 @@ extension HyperLogLog {
                 }
             }
         case .sparse:
-            var (index, offset) = (0, body.startIndex)
+            var index = 0
+            var offset = body.startIndex
             while offset < body.endIndex {
                 let code = body[offset]
-                var (value, count) = (UInt8(0), Int(code & 63) + 1)
+                var value = UInt8(0)
+                var count = Int(code & 63) + 1
                 if code & 0xC0 == 0x40 {
                     offset += 1
                     guard offset < body.endIndex else { return nil }
                     count = Int(code & 63) << 8 + Int(body[offset]) + 1
                 } else if code & 0x80 != 0 {
-                    (value, count) = (code >> 2 & 31 + 1, Int(code & 3) + 1)
+                    value = code >> 2 & 31 + 1
+                    count = Int(code & 3) + 1
                 }
                 guard index + count <= registers.count else { return nil }
                 if value > 0 { for register in index..<index + count { registers[register] = value } }
@@ -153,7 +162,8 @@ extension HyperLogLog {
     /// Does what `add` does, without reading and writing all registers.
     static func add(_ element: UnsafeRawBufferPointer, toDense bytes: inout Bytes) -> Bool {
         let (index, count) = register(of: element)
-        let (start, shift) = (headerBytes + index / 4 * 3, index % 4 * 6)
+        let start = headerBytes + index / 4 * 3
+        let shift = index % 4 * 6
         var bits = Int(bytes[start]) | Int(bytes[start + 1]) << 8 | Int(bytes[start + 2]) << 16
         guard count > bits >> shift & 63 else { return false }
         bits = bits & ~(63 << shift) | Int(count) << shift

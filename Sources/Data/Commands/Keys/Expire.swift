@@ -8,7 +8,9 @@ package struct Expire: WriteOperation {
     package var condition: ExpiryCondition
 
     package init(key: Key = [], _ timeToLive: TimeToLive = .unlimited, condition: ExpiryCondition = .always) {
-        (self.key, self.timeToLive, self.condition) = (key, timeToLive, condition)
+        self.key = key
+        self.timeToLive = timeToLive
+        self.condition = condition
     }
 
     package static let commands: [DataCommand] = [
@@ -23,13 +25,17 @@ package struct Expire: WriteOperation {
     /// `EXPIRE key seconds [NX | XX | GT | LT]`
     private static func command(_ name: String, _ unit: TimeUnit, since: String, _ summary: String) -> DataCommand {
         DataCommand(name, arity: -3, [.write, .fast], keys: .updates, .generic, since: since, summary) {
-            let (condition, timeToLive) = (try condition(of: $0), try $0.timeToLive(2, unit))
+            let condition = try condition(of: $0)
+            let timeToLive = try $0.timeToLive(2, unit)
             return .write(Expire(key: try $0.key(1), timeToLive, condition: condition), .integer)
         }
     }
 
     private static func condition(of request: CommandRequest) throws(RequestError) -> ExpiryCondition {
-        var (isNone, isAny, isLater, isEarlier) = (false, false, false, false)
+        var isNone = false
+        var isAny = false
+        var isLater = false
+        var isEarlier = false
         for index in 3..<request.count {
             switch request.word(index) {
             case "NX": isNone = true
@@ -130,7 +136,10 @@ package struct GetTimeToLive: ReadOperation {
     /// Asks for the time at which the key expires instead.
     package var isInstant: Bool
 
-    package init(key: Key = [], isInstant: Bool = false) { (self.key, self.isInstant) = (key, isInstant) }
+    package init(key: Key = [], isInstant: Bool = false) {
+        self.key = key
+        self.isInstant = isInstant
+    }
 
     package static let commands: [DataCommand] = [
         command("ttl", .seconds, since: "1.0.0", "Returns after how many seconds a key expires."),

@@ -120,7 +120,9 @@ struct GetEncoding: ReadOperation {
     /// Reads the elements only if there are few enough for a compact encoding.
     private func encoding(of collection: Collection, in rows: some ReadableRows) throws -> String {
         let count = Int64(clamping: collection.count)
-        var (longest, byteCount, areIntegers) = (0, 0, true)
+        var longest = 0
+        var byteCount = 0
+        var areIntegers = true
         if collection.kind != .stream, count <= max(hash.entriesMax, intsetEntriesMax, set.entriesMax, sortedSet.entriesMax, 8192) {
             try rows.forEachElement(in: ElementRange(under: [1]), of: collection) { element in
                 let member = collection.kind == .list ? element.value : MemberSubkey.member(element.subkey)

@@ -88,7 +88,8 @@ package struct Flush: WriteOperation {
                 _ = try rows.remove(row.key)
                 progress.room -= Self.removalWork
             }
-            (progress.count, progress.room) = (Int(clamping: last.id), progress.room - page.count)
+            progress.count = Int(clamping: last.id)
+            progress.room = progress.room - page.count
             if progress.room <= 0 { return nil }
         }
         return .done
@@ -109,7 +110,9 @@ package struct CopyKey: WriteOperation {
     package var replaces: Bool
 
     package init(key: Key = [], destination: Key = [], replaces: Bool = false) {
-        (self.key, self.destination, self.replaces) = (key, destination, replaces)
+        self.key = key
+        self.destination = destination
+        self.replaces = replaces
     }
 
     package static let commands: [DataCommand] = .single(
@@ -119,7 +122,9 @@ package struct CopyKey: WriteOperation {
 
     /// `COPY source destination [DB database] [REPLACE]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
-        var (replaces, target, options) = (false, request, request.options(from: 3))
+        var replaces = false
+        var target = request
+        var options = request.options(from: 3)
         while let word = options.word() {
             switch word {
             case "REPLACE": replaces = true
@@ -127,7 +132,8 @@ package struct CopyKey: WriteOperation {
             default: throw .syntax
             }
         }
-        let (key, destination) = (try request.key(1), try target.key(2))
+        let key = try request.key(1)
+        let destination = try target.key(2)
         guard key != destination else { throw .sameKey }
         return .write(CopyKey(key: key, destination: destination, replaces: replaces), .oneOrZero)
     }
@@ -152,7 +158,8 @@ package struct CopyKey: WriteOperation {
             while case let page = try pages.next(from: rows), !page.isEmpty {
                 for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
             }
-            (copy.header.count, copy.header.details) = (collection.count, collection.details)
+            copy.header.count = collection.count
+            copy.header.details = collection.details
             copy.touch()
             try copy.finish(in: &rows, expiry: state.expiry, slot: context.slot)
         }
@@ -167,7 +174,8 @@ package struct CopyKey: WriteOperation {
         var copy = OpenCollection(draft: progress, source.kind, for: destination, in: &rows)
         let (page, isLast) = try progress.page(of: .all, source, in: rows, work: Work.write)
         for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
-        (copy.header.count, copy.header.details) = (source.count, source.details)
+        copy.header.count = source.count
+        copy.header.details = source.details
         progress.draft = copy.header
         guard isLast else { return nil }
         try copy.finishDraft(in: &rows, expiry: state.expiry, slot: context.slot)
@@ -185,7 +193,9 @@ package struct RenameKey: WriteOperation {
     package var replaces: Bool
 
     package init(key: Key = [], destination: Key = [], replaces: Bool = false) {
-        (self.key, self.destination, self.replaces) = (key, destination, replaces)
+        self.key = key
+        self.destination = destination
+        self.replaces = replaces
     }
 
     package static let commands: [DataCommand] = [

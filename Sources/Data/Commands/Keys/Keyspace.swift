@@ -38,7 +38,10 @@ extension DataCommand {
     /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
     private static func scan(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
         let cursor = try request.cursor(1)
-        var (pattern, count, kind, form) = (Bytes?.none, 10, KeyKind?.none, ReplyForm.page)
+        var pattern = Bytes?.none
+        var count = 10
+        var kind = KeyKind?.none
+        var form = ReplyForm.page
         var options = request.options(from: 2)
         while let word = options.word() {
             switch word {

@@ -37,17 +37,21 @@ package struct PutRow: WriteOperation {
         switch try rows.content(of: key, state) {
         case nil: return [first]
         case .string(let value):
-            (first.form, first.strings) = (.string, [value])
+            first.form = .string
+            first.strings = [value]
             return [first]
         case .collection(let collection):
-            (first.form, first.kind, first.isNew) = (.collection, collection.kind, collection.id != formerID)
+            first.form = .collection
+            first.kind = collection.kind
+            first.isNew = collection.id != formerID
             (first.count, first.details) = (collection.count, collection.details.map { Int64(bitPattern: $0) })
             return first.slices(of: first.isNew ? try elements(of: collection, in: rows) : rows.changedElements(of: collection.id))
         }
     }
 
     private static func elements(of collection: Collection, in rows: StagedRows) throws -> [(key: Bytes, value: Bytes?)] {
-        var (all, range): ([(key: Bytes, value: Bytes?)], ElementRange) = ([], .all)
+        var all: [(key: Bytes, value: Bytes?)] = []
+        var range: ElementRange = .all
         while case let page = try rows.elements(in: range, of: collection.id, limit: min(64 + all.count, 16_384)), let last = page.last {
             all += page.map { ($0.subkey, $0.value) }
             range = range.following(last.subkey)
@@ -63,7 +67,10 @@ package struct PutRow: WriteOperation {
             slice.strings = part.filter { $0.value == nil }.map(\.key)
             slice.removedCount = UInt32(slice.strings.count)
             for case (let subkey, let value?) in part { slice.strings += [subkey, value] }
-            if start > 0 { (slice.isNew, slice.eventText) = (false, []) }
+            if start > 0 {
+                slice.isNew = false
+                slice.eventText = []
+            }
             if part.endIndex < changes.count { slice.expiresAt = 0 }
             return slice
         }

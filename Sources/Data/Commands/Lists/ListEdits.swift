@@ -32,8 +32,10 @@ struct ListSet: WriteOperation {
         guard var list = try OpenCollection(existing: key, .list, in: rows), let index = list.header.indexes(index, index)?.lowerBound,
             case let positions = ListPositions(list.header), !positions.areRegular(list.header.count)
         else { return try apply(to: &rows, in: context) }
-        let (after, before) = (Int(clamping: list.header.count) - 1 - Int(index), Int(index))
-        var (passed, found) = (progress.count, Element?.none)
+        let after = Int(clamping: list.header.count) - 1 - Int(index)
+        let before = Int(index)
+        var passed = progress.count
+        var found = Element?.none
         let isDone = try progress.scan(positions.range(from: after < before ? .right : .left), of: list.header, in: rows) {
             if passed == min(before, after) { found = $0 } else { passed += 1 }
             return found == nil
@@ -86,7 +88,8 @@ struct ListInsert: SteppedWrite {
             guard isDone else { return nil }
             progress.phase = 1
         }
-        let (found, neighbour) = (progress.numbers[1], progress.numbers[side == .right ? 2 : 0])
+        let found = progress.numbers[1]
+        let neighbour = progress.numbers[side == .right ? 2 : 0]
         guard found != 0 else { return .integer(-1) }
         if neighbour == 0 { try list.push(element, at: side, in: &rows) }
         let isDone = try neighbour == 0 || insert(between: min(found, neighbour), max(found, neighbour), &progress, in: &list, &rows)
@@ -98,7 +101,8 @@ struct ListInsert: SteppedWrite {
     private func insert(
         between lower: UInt64, _ upper: UInt64, _ progress: inout WriteProgress, in list: inout OpenCollection, _ rows: inout some Rows
     ) throws -> Bool {
-        var (lower, positions) = (lower, ListPositions(list.header))
+        var lower = lower
+        var positions = ListPositions(list.header)
         // After many insertions the gap is used up. Then all elements before it move one step to the left.
         if upper - lower < 2 {
             let before = ElementRange(from: ListPositions.all.lower, to: ListPositions.subkey(upper))
@@ -146,7 +150,8 @@ struct ListRemove: SteppedWrite {
     /// `progress.count` elements have been removed.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(Int64(progress.count)) }
-        let (range, earlierCount) = (ListPositions(list.header).range(from: count < 0 ? .right : .left), progress.count)
+        let range = ListPositions(list.header).range(from: count < 0 ? .right : .left)
+        let earlierCount = progress.count
         var found: [ElementRemoval] = []
         // Any element may have to be removed.
         let isDone = try progress.scan(range, of: list.header, in: rows, work: Work.write / 3, expected: ElementPages.firstLimit) {
@@ -192,12 +197,14 @@ struct ListTrim: SteppedWrite {
             }
             progress.numbers = [UInt64(kept.lowerBound), list.header.count - 1 - UInt64(kept.upperBound)]
         }
-        var (removed, isDone) = ([ElementRemoval](), true)
+        var removed = [ElementRemoval]()
+        var isDone = true
         for (index, end) in [ListEnd.left, .right].enumerated() where isDone && progress.numbers[index] > 0 {
             let range = ListPositions(list.header).range(from: end)
             let found = try progress.removals(in: range, of: list.header, rows, limit: Int(clamping: progress.numbers[index]))
             progress.numbers[index] -= UInt64(found.removals.count)
-            (removed, isDone) = (removed + found.removals, found.isLast)
+            removed = removed + found.removals
+            isDone = found.isLast
         }
         try list.removeListElements(removed, from: &rows)
         try list.finish(in: &rows, slot: context.slot)

@@ -81,7 +81,8 @@ struct ListPop: PopOperation {
         DataCommand(
             name, arity: -3, [.write, .blocking], keys: .run(1, -2, [.readWrite, .access, .delete]), .list, since: "2.0.0", summary
         ) {
-            let (timeout, keys) = (try $0.timeout($0.count - 1), try $0.keys(1..<$0.count - 1))
+            let timeout = try $0.timeout($0.count - 1)
+            let keys = try $0.keys(1..<$0.count - 1)
             return .blocking(
                 .write(ListPop(keys: keys, end: end), .popped(from: keys) { name, elements in .strings([name] + elements) }),
                 Blocking(keys: keys, awaited: .elements(.list), timeoutMilliseconds: timeout))

@@ -74,7 +74,8 @@ struct ListFind: ReadOperation {
 
     /// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
-        var (find, options) = (ListFind(), request.options(from: 3))
+        var find = ListFind()
+        var options = request.options(from: 3)
         while let word = options.word() {
             let number = try options.integer()
             switch word {

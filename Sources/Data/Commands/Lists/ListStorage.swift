@@ -35,7 +35,9 @@ struct ListPositions {
 
     init(_ list: Collection) {
         let details = list.details.count == 3 ? list.details : [Self.middle, Self.middle, 0]
-        (first, last, inGapsCount) = (details[0], details[1], details[2])
+        first = details[0]
+        last = details[1]
+        inGapsCount = details[2]
     }
 
     var details: [UInt64] { [first, last, inGapsCount] }

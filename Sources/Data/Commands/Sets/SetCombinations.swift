@@ -112,7 +112,8 @@ extension SetOperation {
     /// Calls `body` once with the subkey of each member of the result, until it returns false.
     fileprivate func forEachMember(of keys: [Key], in rows: some ReadableRows, _ body: (Bytes) -> Bool) throws {
         let sets = try keys.map { try rows.collection(of: $0, .set) }
-        var (seen, isWanted) = (Set<Bytes>(), true)
+        var seen = Set<Bytes>()
+        var isWanted = true
         for (index, set) in scanned(of: sets) where isWanted {
             try rows.forEachElement(in: MemberSubkey.all, of: set) { element in
                 let isNew = self != .union || sets.count == 1 || seen.insert(element.subkey).inserted

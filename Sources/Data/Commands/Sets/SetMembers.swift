@@ -63,7 +63,9 @@ struct SetPop: WriteOperation {
         "Returns random members after removing them."
     ) {
         guard $0.count <= 3 else { throw RequestError.syntax }
-        let (key, count, isSingle) = (try $0.key(1), try $0.optionalPopCount() ?? 1, $0.count == 2)
+        let key = try $0.key(1)
+        let count = try $0.optionalPopCount() ?? 1
+        let isSingle = $0.count == 2
         return .write(SetPop(key: key, seed: $0.parser.random(), count: count, isSingle: isSingle), isSingle ? .value : .members)
     }
 
@@ -107,7 +109,8 @@ struct SetPop: WriteOperation {
         guard progress.isRemoving || progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
         let members = Array(progress.strings[progress.count...].prefix(progress.affordable(work)))
         _ = try RemoveMembers(key: key, kind: .set, members: members).apply(to: &rows, in: context)
-        (progress.count, progress.room) = (progress.count + members.count, progress.room - members.count * work)
+        progress.count = progress.count + members.count
+        progress.room = progress.room - members.count * work
         return progress.count < progress.strings.count ? nil : .values(progress.strings)
     }
 

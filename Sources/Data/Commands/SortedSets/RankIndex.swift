@@ -46,7 +46,8 @@ enum RankIndex {
     /// The header must not count the new member yet.
     static func insert(_ score: Score, _ member: Bytes, into open: inout OpenCollection, _ rows: inout some Rows) throws {
         let entry = entry(score, member)
-        let (level, height) = (level(of: entry), height(open.header))
+        let level = level(of: entry)
+        let height = height(open.header)
         let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
         open.lowestEntry = entry.precedes(first) ? entry : first
         let rank = level > 0 ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
@@ -90,11 +91,13 @@ enum RankIndex {
         for entry in page.lazy.map({ entry(at: $0.subkey) }) {
             for index in 0..<level(of: entry) {
                 try close(index)
-                (starts[index], counts[index]) = (entry, 0)
+                starts[index] = entry
+                counts[index] = 0
             }
             for index in counts.indices { counts[index] += 1 }
         }
-        (progress.strings, progress.numbers) = (starts, counts)
+        progress.strings = starts
+        progress.numbers = counts
         guard isLast else { return false }
         let height = starts.count { !$0.isEmpty }
         for index in 0..<height { try close(index) }
@@ -173,7 +176,8 @@ enum RankIndex {
     private static func count(
         from start: Bytes, to end: Bytes, below level: Int, _ first: Bytes, in collection: Collection, _ rows: some ReadableRows
     ) throws -> UInt64 {
-        var (start, count) = (start, UInt64(0))
+        var start = start
+        var count = UInt64(0)
         for level in stride(from: level - 1, to: 0, by: -1) {
             var last: Element?
             try forEachBoundary(level, from: start, to: end, first, in: collection, rows) { boundary in
@@ -195,7 +199,8 @@ enum RankIndex {
     /// The entry of the member with this rank; nil if there are not so many.
     static func entry(at rank: UInt64, in collection: Collection, _ rows: some ReadableRows) throws -> Bytes? {
         guard rank < collection.count else { return nil }
-        var (start, rest) = (Bytes(), rank)
+        var start = Bytes()
+        var rest = rank
         let first = try firstEntry(of: collection, rows)
         for level in stride(from: height(collection), to: 0, by: -1) {
             var last: Element?

@@ -187,7 +187,8 @@ extension CommandRequest {
         guard try integer(index) > 0 else { throw withoutInputKeys }
         guard try integer(index) < count - index else { throw RequestError.syntax }
         let (keys, next) = try countedKeys(at: index)
-        var (combination, withScores) = (SortedSetCombination(keys: keys, operation: operation), false)
+        var combination = SortedSetCombination(keys: keys, operation: operation)
+        var withScores = false
         var options = options(from: next)
         while let word = options.word() {
             switch word {

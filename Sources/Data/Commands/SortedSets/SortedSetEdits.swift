@@ -37,7 +37,8 @@ package struct SortedSetAdd: WriteOperation {
                 "zincrby", arity: 4, .fastWrite, keys: .readsAndUpdates, .sortedSet, since: "1.2.0", complexity: "O(log(N))",
                 "Adds to the score of a member."
             ) {
-                let (score, key) = (try $0.score(2), try $0.key(1))
+                let score = try $0.score(2)
+                let key = try $0.key(1)
                 return .write(
                     SortedSetAdd(key: key, options: .increments, members: [ScoredMember(member: try $0.value(3), score: score)]), .score)
             },
@@ -80,7 +81,9 @@ package struct SortedSetAdd: WriteOperation {
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         var set = try OpenCollection(key, .sortedSet, in: rows)
-        var (added, changed, result) = (Int64(0), Int64(0), Score?.none)
+        var added = Int64(0)
+        var changed = Int64(0)
+        var result = Score?.none
         for new in members {
             let old = try rows.score(of: new.member, in: set.header)
             guard options.isDisjoint(with: old == nil ? .onlyExisting : .onlyNew) else { continue }
@@ -150,7 +153,8 @@ struct SortedSetPop: PopOperation {
             name, arity: -3, .fastRemoval + [.blocking], keys: .run(1, -2, [.readWrite, .access, .delete]), .sortedSet, since: "5.0.0",
             complexity: "O(log(N))", summary
         ) {
-            let (timeout, keys) = (try $0.timeout($0.count - 1), try $0.keys(1..<$0.count - 1))
+            let timeout = try $0.timeout($0.count - 1)
+            let keys = try $0.keys(1..<$0.count - 1)
             let form = ReplyForm.popped(from: keys) { name, values in
                 values.count == 2 ? .array([.bulk(name)] + Reply.membersAndScores(values)) : nil
             }
@@ -209,7 +213,8 @@ struct SortedSetPop: PopOperation {
             let limit = min(progress.strings.count / 2 - progress.count, progress.affordable(ScoredRun.work))
             try set.remove(ScoredRun(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
             try set.finish(in: &rows, slot: context.slot)
-            (progress.count, progress.room) = (progress.count + limit, progress.room - limit * ScoredRun.work)
+            progress.count = progress.count + limit
+            progress.room = progress.room - limit * ScoredRun.work
             return progress.count < progress.strings.count / 2 ? nil : Popped(keyIndex: index, values: progress.strings).outcome
         }
         return try apply(to: &rows, in: context)
@@ -257,9 +262,11 @@ struct SortedSetRemoveRange: SteppedWrite {
     /// If one step is not enough, `numbers` are the range's first rank and its size. `count` members have been removed.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(Int64(progress.count)) }
-        var (rest, limit) = (range, progress.affordable(ScoredRun.work))
+        var rest = range
+        var limit = progress.affordable(ScoredRun.work)
         if let first = progress.numbers.first.map({ Int64(clamping: $0) }) {
-            (rest, limit) = (SortedSetRange(bounds: .ranks(first, -1)), min(limit, Int(clamping: progress.numbers[1]) - progress.count))
+            rest = SortedSetRange(bounds: .ranks(first, -1))
+            limit = min(limit, Int(clamping: progress.numbers[1]) - progress.count)
         }
         let run = try ScoredRun(rest, of: set.header, in: rows, limit: limit)
         if progress.numbers.isEmpty, run.members.count == limit {
@@ -273,7 +280,8 @@ struct SortedSetRemoveRange: SteppedWrite {
         }
         try set.remove(run, from: &rows)
         try set.finish(in: &rows, slot: context.slot)
-        (progress.count, progress.room) = (progress.count + run.members.count, progress.room - run.members.count * ScoredRun.work)
+        progress.count = progress.count + run.members.count
+        progress.room = progress.room - run.members.count * ScoredRun.work
         return progress.count < total && !run.members.isEmpty ? nil : .integer(Int64(progress.count))
     }
 

@@ -45,12 +45,18 @@ struct SortedSetRange: Equatable, Sendable {
 
     /// Every range has eight numbers, and those that its order does not use are 0. A range of names also has two strings.
     mutating func operands(_ coder: inout OperandCoder) {
-        var (order, kinds) = (order, (BoundKind.inclusive, BoundKind.inclusive))
-        var (numbers, names) = ((Int64(0), Int64(0)), (Bytes(), Bytes()))
+        var order = order
+        var kinds = (BoundKind.inclusive, BoundKind.inclusive)
+        var numbers = (Int64(0), Int64(0))
+        var names = (Bytes(), Bytes())
         switch bounds {
         case .ranks(let first, let last): numbers = (first, last)
-        case .scores(let lower, let upper): (kinds, numbers) = ((lower.kind, upper.kind), (lower.value.operand, upper.value.operand))
-        case .names(let lower, let upper): (kinds, names) = ((lower.kind, upper.kind), (lower.value, upper.value))
+        case .scores(let lower, let upper):
+            kinds = (lower.kind, upper.kind)
+            numbers = (lower.value.operand, upper.value.operand)
+        case .names(let lower, let upper):
+            kinds = (lower.kind, upper.kind)
+            names = (lower.value, upper.value)
         }
         coder.choice(&order)
         coder.flag(&isReversed)
@@ -128,11 +134,14 @@ extension SortedSetRange {
 
     /// The subkeys of its members, without regard to offset and count; nil if it is empty. A range of ranks ends after `limit` members.
     func subkeys(in set: Collection, _ rows: some ReadableRows) throws -> (range: ElementRange, limit: Int64)? {
-        var (start, end, limit) = (Bytes(), Bytes?.none, Int64.max)
+        var start = Bytes()
+        var end = Bytes?.none
+        var limit = Int64.max
         switch bounds {
         case .ranks(let first, let last):
             guard let ranks = set.indexes(first, last) else { return nil }
-            let (size, first) = (Int64(clamping: set.count), ranks.lowerBound)
+            let size = Int64(clamping: set.count)
+            let first = ranks.lowerBound
             limit = Int64(ranks.count)
             guard first > 0 else { break }
             guard let entry = try RankIndex.entry(at: UInt64(isReversed ? size - 1 - first : first), in: set, rows) else { return nil }
@@ -145,7 +154,8 @@ extension SortedSetRange {
             let run = all.map { RankIndex.entry(at: $0.subkey) }
                 .drop { lower.excludes($0.dropFirst(8), asUpper: false) }.prefix { !upper.excludes($0.dropFirst(8), asUpper: true) }
             guard let first = run.first, let last = run.last else { return nil }
-            (start, end) = (first, last + [0])
+            start = first
+            end = last + [0]
         case .names(let lower, let upper):
             // A range of names requires equal scores, so the first member's score stands for all.
             guard let first = try rows.elements(in: RankIndex.subkeys(from: [], to: nil), of: set, limit: 1).first else { return nil }

@@ -178,8 +178,11 @@ extension CommandRequest {
     fileprivate func sortedSetRange(
         at index: Int, by fixedOrder: SortedSetRange.Order?, isReversed: Bool
     ) throws(RequestError) -> (range: SortedSetRange, withScores: Bool) {
-        var (isByScore, isByName, isReversed) = (fixedOrder == .score, fixedOrder == .name, isReversed)
-        var (withScores, limit) = (false, (offset: Int64, count: Int64)?.none)
+        var isByScore = fixedOrder == .score
+        var isByName = fixedOrder == .name
+        var isReversed = isReversed
+        var withScores = false
+        var limit = (offset: Int64, count: Int64)?.none
         var options = options(from: index + 2)
         while let word = options.word() {
             switch word {

@@ -32,7 +32,9 @@ struct Sort: ReadOperation {
 
     /// `SORT key [BY pattern] [LIMIT offset count] [GET pattern …] [ASC | DESC] [ALPHA] [STORE destination]`
     private static func parse(_ request: CommandRequest, mayStore: Bool) throws(RequestError) -> ParsedCommand {
-        var (sort, options, destination) = (Sort(), request.options(from: 2), Key?.none)
+        var sort = Sort()
+        var options = request.options(from: 2)
+        var destination = Key?.none
         while let word = options.word() {
             switch word {
             case "ASC": sort.isDescending = false
@@ -47,7 +49,8 @@ struct Sort: ReadOperation {
         }
         // A pattern without a star gives all elements the same weight, so they stay as they are.
         sort.isUnsorted = !sort.weightPattern.isEmpty && !sort.weightPattern.contains(UInt8(ascii: "*"))
-        (sort.key, sort.ordersSets) = (try request.key(1), destination != nil)
+        sort.key = try request.key(1)
+        sort.ordersSets = destination != nil
         return destination.map { .write(SortInto(destination: $0, sort: sort), .integer) } ?? .read(sort, .values)
     }
 
@@ -150,7 +153,8 @@ struct Sort: ReadOperation {
         guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { return nil }
         let rest = pattern[(star + 1)...]
         let arrow = rest.indices.first { $0 + 2 < rest.endIndex && rest[$0] == UInt8(ascii: "-") && rest[$0 + 1] == UInt8(ascii: ">") }
-        let (name, database) = (Bytes(pattern[..<star] + element + rest[..<(arrow ?? rest.endIndex)]), Database(of: key))
+        let name = Bytes(pattern[..<star] + element + rest[..<(arrow ?? rest.endIndex)])
+        let database = Database(of: key)
         // In release 0.2.0, the patterns name stored keys.
         let stored = context.isSecondLevel && database == .first ? name : database.stored(name)
         do {

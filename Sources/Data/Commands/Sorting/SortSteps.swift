@@ -27,14 +27,17 @@ struct SortSteps {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Outcome? {
         guard source.kind != .hash, source.kind != .stream else { throw WrongKind() }
         var list: OpenCollection = OpenCollection(draft: progress, .list, for: destination, in: &rows)
-        let (isFirstPhase, bytesMax): (Bool, Int) = (progress.phase == 1, max(progress.room, 0) * Work.bytesOfUnit)
+        let isFirstPhase: Bool = progress.phase == 1
+        let bytesMax: Int = max(progress.room, 0) * Work.bytesOfUnit
         let (page, isLast): ([Element], Bool) = try nextPage(&progress, of: list.header, rows)
         var byteCount: Int = 0
         for element in page {
             let result: Effect =
                 try isFirstPhase ? add(element, to: &list, progress, &rows) : push(element, to: &list, &progress, &rows)
             switch result {
-            case .wrote(let written): (byteCount, progress.count) = (byteCount + written, progress.count + 1)
+            case .wrote(let written):
+                byteCount = byteCount + written
+                progress.count = progress.count + 1
             case .failed(let failure):
                 drop(list, from: &rows)
                 return .failed(failure)
@@ -44,12 +47,17 @@ struct SortSteps {
             }
             // Other keys may be much longer than the elements that name them.
             guard byteCount <= bytesMax else {
-                (progress.draft, progress.cursor, progress.room) = (list.header, element.subkey, 0)
+                progress.draft = list.header
+                progress.cursor = element.subkey
+                progress.room = 0
                 return nil
             }
         }
         progress.draft = list.header
-        if isLast { (progress.phase, progress.count) = (progress.phase + 1, 0) }
+        if isLast {
+            progress.phase = progress.phase + 1
+            progress.count = 0
+        }
         guard progress.phase > 2 else { return nil }
         try list.finishDraft(in: &rows, slot: context.slot)
         return .count(list.header.count)
@@ -94,7 +102,8 @@ struct SortSteps {
         try list.remove(sorted, from: &rows)
         guard sort.kept(of: Int(clamping: source.count)).contains(progress.count) else { return .wrote(byteCount: 0) }
         let before: Int = Int(clamping: progress.numbers.first ?? 0)
-        var (results, byteCount): ([Bytes], Int) = ([], before)
+        var results: [Bytes] = []
+        var byteCount: Int = before
         let fits: Bool = try sort.forEachResult(of: sorted.value, in: rows, context) { result in
             results.append(result ?? [])
             byteCount += BoundedAnswer.byteCount(of: result?.count ?? 0)

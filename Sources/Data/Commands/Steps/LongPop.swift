@@ -21,8 +21,12 @@ extension WriteProgress {
         _ range: ElementRange, of collection: Collection, in rows: some ReadableRows, valueCount: Int, _ values: (Element) -> [Bytes]
     ) throws -> Bool {
         guard strings.count < valueCount, count <= Outcome.bytesMax else { return true }
-        var (all, byteCount) = (exchange(&strings, with: []), count)
-        defer { (strings, count) = (all, byteCount) }
+        var all = exchange(&strings, with: [])
+        var byteCount = count
+        defer {
+            strings = all
+            count = byteCount
+        }
         return try scan(range, of: collection, in: rows, work: 1) { element in
             for value in values(element) {
                 all.append(value)
@@ -36,7 +40,8 @@ extension WriteProgress {
     mutating func beginRemoving(in context: OperationContext) -> Bool {
         // The outcome takes 8 bytes less for each value than `count` says, and 48 more in all.
         guard count <= Outcome.bytesMax, count - 8 * strings.count + 48 <= context.answerBytesMax else { return false }
-        (phase, count) = (Self.removing, 0)
+        phase = Self.removing
+        count = 0
         return true
     }
 }

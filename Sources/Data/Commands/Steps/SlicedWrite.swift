@@ -40,13 +40,17 @@ extension SlicedWrite {
     ) throws -> Outcome? {
         guard progress.phase == 0 else { return try unconditional.proceedInSlices(&progress, on: &rows, in: context) }
         guard let slice: Self = nextSlice(&progress) else { return try apply(to: &rows, in: context) }
-        if progress.count == items.count { (progress.phase, progress.count) = (1, 0) }
+        if progress.count == items.count {
+            progress.phase = 1
+            progress.count = 0
+        }
         return try check(slice, &progress, &rows)
     }
 
     /// Nil if the step has room for the whole write.
     private func nextSlice(_ progress: inout WriteProgress) -> Self? {
-        let (start, itemCount): (Int, Int) = (progress.count, items.count)
+        let start: Int = progress.count
+        let itemCount: Int = items.count
         let count: Int = min(itemCount - start, progress.affordable(itemWork * groupCount) * groupCount)
         progress.room -= count * itemWork
         guard count < itemCount else { return nil }

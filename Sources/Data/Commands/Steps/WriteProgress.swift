@@ -26,7 +26,8 @@ package struct WriteProgress: Hashable, Sendable {
         _ range: ElementRange, of collection: Collection, in rows: some ReadableRows, work: Int = 0, expected: Int = 4,
         atLeast least: Int = 1, _ body: (Element) throws -> Bool
     ) throws -> Bool {
-        var (count, isCut) = (0, false)
+        var count = 0
+        var isCut = false
         try rows.forEachElement(in: cursor.map(range.following) ?? range, of: collection, expected: expected) { element in
             isCut = room <= 0 && count >= least
             guard !isCut else { return false }
@@ -81,7 +82,8 @@ extension WriteProgress: ByteForm {
 
     package init(from reader: inout ByteReader) throws(CodingError) {
         room = 0
-        (phase, count) = (Int(clamping: try reader.readVarint()), Int(clamping: try reader.readVarint()))
+        phase = Int(clamping: try reader.readVarint())
+        count = Int(clamping: try reader.readVarint())
         cursor = try reader.readOptional()
         numbers = try reader.readList { (reader) throws(CodingError) in try reader.read(UInt64.self) }
         strings = try reader.readList()

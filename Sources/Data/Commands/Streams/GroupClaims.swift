@@ -59,7 +59,8 @@ struct GroupClaim: WriteOperation {
     var mayAnswerManyElements: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
-        var (hasCount, count) = (deliveryCount != nil, deliveryCount ?? 0)
+        var hasCount = deliveryCount != nil
+        var count = deliveryCount ?? 0
         coder.key(&key, .readWrite)
         coder.string(&group)
         coder.string(&consumer)
@@ -94,7 +95,8 @@ struct GroupClaim: WriteOperation {
     }
 
     fileprivate func claim(_ id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows) throws -> Effect {
-        let (now, old) = (rows.time, try rows.delivery(id, of: group, in: open.stream.header))
+        let now = rows.time
+        let old = try rows.delivery(id, of: group, in: open.stream.header)
         guard let entry = try rows.entry(id, of: open.stream.header) else {
             guard try open.removePending(id, from: &rows) else { return .skipped }
             open.state.pendingCount = open.state.pendingCount.reduced(by: 1)
@@ -167,7 +169,8 @@ struct GroupClaimNext: WriteOperation {
 
     /// `XAUTOCLAIM key group consumer milliseconds start [COUNT count] [JUSTID]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupClaimNext {
-        var (claim, options) = (GroupClaimNext(), request.options(from: 6))
+        var claim = GroupClaimNext()
+        var options = request.options(from: 6)
         while let word = options.word() {
             switch word {
             case "JUSTID": claim.returnsOnlyIDs = true
@@ -204,7 +207,8 @@ struct GroupClaimNext: WriteOperation {
         let examinedMax = countMax * 10
         let range = StreamSubkey.pending(of: group, from: first)
         var pending = try rows.elements(in: range, of: open.stream.header, limit: examinedMax + 1)[...]
-        var (claimed, removed): ([Outcome], [Bytes?]) = ([], [])
+        var claimed: [Outcome] = []
+        var removed: [Bytes?] = []
         while claimed.count + removed.count < countMax, pending.startIndex < examinedMax, let id = pending.popFirst()?.streamID {
             switch try claim.claim(id, &open, &rows) {
             case .claimed(let entry): claimed.append(claim.answer(for: entry))

@@ -29,7 +29,8 @@ struct GroupSetID: WriteOperation {
 
     /// `XGROUP <CREATE | SETID> key group <id | $> [MKSTREAM] [ENTRIESREAD count]`
     private static func parse(_ request: CommandRequest, createsGroup: Bool) throws(RequestError) -> GroupSetID {
-        var (change, options) = (GroupSetID(key: try request.key(2), createsGroup: createsGroup), request.options(from: 5))
+        var change = GroupSetID(key: try request.key(2), createsGroup: createsGroup)
+        var options = request.options(from: 5)
         while let word = options.word() {
             switch word {
             case "MKSTREAM" where createsGroup: change.createsStream = true

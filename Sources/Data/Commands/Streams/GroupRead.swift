@@ -76,7 +76,8 @@ package struct GroupRead: WriteOperation {
 
     private func deliverPage(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         progress.room -= OpenGroup.pendingWork
-        let (index, start): (Int, Int) = (progress.phase - 1, Int(clamping: progress.numbers[0]))
+        let index: Int = progress.phase - 1
+        let start: Int = Int(clamping: progress.numbers[0])
         guard var open: OpenGroup = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
         let after: StreamID = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
         let wanted: Int64 = (count ?? .max) - Int64(progress.outcomes.count - start)
@@ -95,7 +96,8 @@ package struct GroupRead: WriteOperation {
         if readsPending || progress.outcomes.count > start {
             progress.outcomes[start...] = [.entries(Array(progress.outcomes[start...]), ofStreamAt: index)]
         }
-        (progress.phase, progress.numbers[0]) = (progress.phase + 1, UInt64(progress.outcomes.count))
+        progress.phase = progress.phase + 1
+        progress.numbers[0] = UInt64(progress.outcomes.count)
         return index + 1 == keys.count ? .items(progress.outcomes) : nil
     }
 
@@ -111,10 +113,12 @@ package struct GroupRead: WriteOperation {
         after id: StreamID, atMost wanted: Int64, of stream: Collection, _ progress: inout WriteProgress, _ rows: some ReadableRows,
         in context: OperationContext
     ) throws -> Page {
-        var (page, byteCount): (Page, Int) = (Page(last: id), progress.count)
+        var page: Page = Page(last: id)
+        var byteCount: Int = progress.count
         guard let first: StreamID = id.next else { return page }
         let range: ElementRange = readsPending ? StreamSubkey.pending(of: group, consumer, from: first) : StreamSubkey.entries(first, .last)
-        let (isPending, bytesMax): (Bool, Int) = (readsPending, min(Outcome.bytesMax, context.answerBytesMax))
+        let isPending: Bool = readsPending
+        let bytesMax: Int = min(Outcome.bytesMax, context.answerBytesMax)
         let isLast: Bool = try progress.scan(range, of: stream, in: rows, work: OpenGroup.pendingWork) { element in
             let size: Int =
                 try isPending
@@ -122,10 +126,14 @@ package struct GroupRead: WriteOperation {
             // Earlier steps can't be undone if the answer turns out too large.
             page.isAnswerFull = byteCount + size >= (isPending ? bytesMax - 128 : bytesMax / 2 - 64 * keys.count)
             guard !page.isAnswerFull else { return false }
-            (page.count, page.last, byteCount) = (page.count + 1, element.streamID, byteCount + size)
+            page.count = page.count + 1
+            page.last = element.streamID
+            byteCount = byteCount + size
             return page.count < wanted
         }
-        (page.isLast, progress.count, progress.cursor) = (isLast, byteCount, nil)
+        page.isLast = isLast
+        progress.count = byteCount
+        progress.cursor = nil
         return page
     }
 
@@ -140,7 +148,8 @@ package struct GroupRead: WriteOperation {
                 return entries.count < count ?? .max && byteCount < min(Outcome.bytesMax, context.answerBytesMax) / 2
             }
         }
-        let (now, pending) = (rows.time, skipsAcknowledgement ? [] : entries)
+        let now = rows.time
+        let pending = skipsAcknowledgement ? [] : entries
         try open.changeConsumer(consumer, in: &rows) {
             $0.seenAt = now
             if !entries.isEmpty { $0.activeAt = now }
@@ -173,7 +182,8 @@ package struct GroupRead: WriteOperation {
     private func deliverPending(after id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows) throws -> [Outcome] {
         var pending: [(id: StreamID, entry: Element?)] = []
         if let first = id.next, count != 0 {
-            let (stream, range) = (open.stream.header, StreamSubkey.pending(of: group, consumer, from: first))
+            let stream = open.stream.header
+            let range = StreamSubkey.pending(of: group, consumer, from: first)
             let ids = try rows.allElements(in: range, of: stream, limit: Int(clamping: count ?? .max)).map(\.streamID)
             pending = try ids.map { ($0, try rows.entry($0, of: stream)) }
         }

@@ -14,7 +14,10 @@ struct OpenGroup {
     /// Nil if the stream or the group does not exist.
     init?(_ name: Bytes, of stream: OpenCollection?, in rows: some ReadableRows) throws {
         guard let stream, let stored = try rows.element(StreamSubkey.group(name), of: stream.header) else { return nil }
-        (self.stream, self.name, state, self.stored) = (stream, name, StreamGroup(bytes: stored), stored)
+        self.stream = stream
+        self.name = name
+        state = StreamGroup(bytes: stored)
+        self.stored = stored
     }
 
     init?(_ name: Bytes, at key: Key, in rows: some ReadableRows) throws {
@@ -23,7 +26,9 @@ struct OpenGroup {
 
     /// Adds a group that the stream does not have.
     init(adding name: Bytes, _ state: StreamGroup, to stream: OpenCollection) {
-        (self.stream, self.name, self.state) = (stream, name, state)
+        self.stream = stream
+        self.name = name
+        self.state = state
         self.stream.header.streamState.groupCount += 1
     }
 

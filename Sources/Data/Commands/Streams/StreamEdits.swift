@@ -24,7 +24,8 @@ struct StreamAdd: SteppedWrite {
 
     /// `XADD key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value …`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> StreamAdd {
-        var (add, options) = (StreamAdd(), request.options(from: 2))
+        var add = StreamAdd()
+        var options = request.options(from: 2)
         while true {
             if options.take("NOMKSTREAM") {
                 add.onlyIfExists = true
@@ -136,7 +137,8 @@ struct StreamSetID: WriteOperation {
 
     /// `XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> StreamSetID {
-        var (change, options) = (StreamSetID(), request.options(from: 3))
+        var change = StreamSetID()
+        var options = request.options(from: 3)
         while let word = options.word() {
             switch word {
             case "ENTRIESADDED": change.addedCount = try options.integer(from: 0, else: "ERR entries_added must be positive")
@@ -171,7 +173,8 @@ struct StreamSetID: WriteOperation {
             guard addedCount >= stream.header.count else { return .failed(.streamCountTooSmall) }
             state.addedCount = UInt64(addedCount)
         }
-        (state.last, state.removed) = (last, max(state.removed, removed))
+        state.last = last
+        state.removed = max(state.removed, removed)
         stream.header.streamState = state
         stream.touch()
         try stream.finish(in: &rows, slot: context.slot)

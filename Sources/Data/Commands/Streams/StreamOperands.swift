@@ -30,7 +30,8 @@ extension CommandRequest {
 
 extension OperandCoder {
     mutating func streamID(_ id: inout StreamID) {
-        var (milliseconds, sequence) = (id.milliseconds, id.sequence)
+        var milliseconds = id.milliseconds
+        var sequence = id.sequence
         number(&milliseconds)
         number(&sequence)
         id = StreamID(milliseconds, sequence)

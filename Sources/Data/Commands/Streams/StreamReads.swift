@@ -109,7 +109,8 @@ struct StreamReadOptions {
     private var timeoutMilliseconds: Int64?
 
     init(_ request: CommandRequest, isForGroup: Bool) throws(RequestError) {
-        var (options, hasGroup) = (request.options(from: 1), false)
+        var options = request.options(from: 1)
+        var hasGroup = false
         while !options.take("STREAMS", operands: 1) {
             switch request.word(try options.next()) {
             case "COUNT":
@@ -120,7 +121,9 @@ struct StreamReadOptions {
                 guard span >= 0 else { throw RequestError("ERR timeout is negative") }
                 timeoutMilliseconds = span
             case "GROUP" where isForGroup && options.remainingCount >= 2:
-                (read.group, read.consumer, hasGroup) = (try options.value(), try options.value(), true)
+                read.group = try options.value()
+                read.consumer = try options.value()
+                hasGroup = true
             case "NOACK" where isForGroup: read.skipsAcknowledgement = true
             default: throw .syntax
             }

@@ -76,7 +76,8 @@ struct StreamTrimming: Equatable {
             (range, countMax) = (StreamSubkey.entries, wholeBlocks(min(excess, allowed), of: stream.header))
         case .before(let id):
             guard let last = id.previous else { return true }
-            (range, countMax) = (StreamSubkey.entries(.zero, last), allowed)
+            range = StreamSubkey.entries(.zero, last)
+            countMax = allowed
         }
         guard countMax > 0 else { return true }
         let least = isInBlocks ? Int(Self.entriesPerBlock) : 1

@@ -4,7 +4,8 @@ import Rows
 extension ReadableRows {
     /// `countMax` limits the entries, and the pending entries of each consumer. Nil if they are too large for an answer.
     func wholeStream(_ stream: Collection, countMax: Int = .max) throws -> WholeStream? {
-        var (entries, byteCount): ([WholeStream.Entry], Int) = ([], 0)
+        var entries: [WholeStream.Entry] = []
+        var byteCount: Int = 0
         try forEachElement(in: StreamSubkey.entries, of: stream) {
             entries.append(WholeStream.Entry(id: $0.streamID, fields: StreamFields.fields($0.value)))
             byteCount += $0.streamEntryByteCount

@@ -67,7 +67,8 @@ struct CommonSubsequence {
     /// From the last to the first, as Redis returns them.
     var matches: [Match] {
         var matches: [Match] = []
-        var (i, j) = (one.count - 1, other.count - 1)
+        var i = one.count - 1
+        var j = other.count - 1
         while i >= 0, j >= 0 {
             if one[i] == other[j] {
                 if let last = matches.last, last.one.lowerBound == i + 1, last.other.lowerBound == j + 1 {

@@ -6,7 +6,10 @@ package struct Increment: WriteOperation {
     package var key: Key
     package var amount: Int64
 
-    package init(key: Key = [], by amount: Int64 = 1) { (self.key, self.amount) = (key, amount) }
+    package init(key: Key = [], by amount: Int64 = 1) {
+        self.key = key
+        self.amount = amount
+    }
 
     package static let commands: [DataCommand] = [
         command("incr", arity: 2, "Increments the integer value of a key by one.") { Increment(key: try $0.key(1), by: 1) },
@@ -68,7 +71,8 @@ struct IncrementDecimal: WriteOperation {
         "incrbyfloat", arity: 3, .fastWrite, keys: .readsAndUpdates, .string, since: "2.6.0",
         "Increments the decimal number of a key. Uses 0 as initial value if the key doesn't exist."
     ) {
-        let (key, amount) = (try $0.key(1), $0.bytes(2))
+        let key = try $0.key(1)
+        let amount = $0.bytes(2)
         guard DecimalNumber(text: amount) != nil else { throw RequestError(.notADecimal) }
         return .write(IncrementDecimal(key: key, amount: amount, resultBytesMax: UInt32(clamping: $0.parser.valueBytesMax)), .value)
     }

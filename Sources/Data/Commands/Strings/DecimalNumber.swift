@@ -82,7 +82,8 @@ struct DecimalNumber: Hashable, Sendable {
         if left.digits.isEmpty { return right }
         if right.digits.isEmpty { return left }
         let power = min(left.power, right.power)
-        let (one, other) = (left.digits(downTo: power), right.digits(downTo: power))
+        let one = left.digits(downTo: power)
+        let other = right.digits(downTo: power)
         let sum: DecimalNumber
         if left.isNegative == right.isNegative {
             sum = DecimalNumber(digits: added(one, other), power: power, isNegative: left.isNegative)

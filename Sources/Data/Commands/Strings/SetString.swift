@@ -33,7 +33,8 @@ package struct SetString: WriteOperation {
     package init(
         key: Key = [], value: Bytes = [], condition: Condition = .always, returnsPrevious: Bool = false, timeToLive: TimeToLive? = nil
     ) {
-        (self.key, self.value) = (key, value)
+        self.key = key
+        self.value = value
         options = Options(condition: condition, returnsPrevious: returnsPrevious, timeToLive: timeToLive)
     }
 
@@ -88,7 +89,8 @@ package struct SetString: WriteOperation {
     }
 
     private static func options(of request: CommandRequest) throws(RequestError) -> Options {
-        var (options, words) = (Options(), request.options(from: 3))
+        var options = Options()
+        var words = request.options(from: 3)
         while words.hasMore {
             if words.take("GET") {
                 options.returnsPrevious = true

@@ -96,7 +96,10 @@ struct CompareStrings: ReadOperation {
 
     /// `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
-        var (isLength, isMatches, withLengths, lengthMin) = (false, false, false, Int64(0))
+        var isLength = false
+        var isMatches = false
+        var withLengths = false
+        var lengthMin = Int64(0)
         var options = request.options(from: 3)
         while let word = options.word() {
             switch word {
@@ -108,7 +111,8 @@ struct CompareStrings: ReadOperation {
             }
         }
         guard !isLength || !isMatches else { throw RequestError("ERR If you want both the length and indexes, please just use IDX.") }
-        let (key, other) = (try request.key(1), try request.key(2))
+        let key = try request.key(1)
+        let other = try request.key(2)
         if isMatches { return .read(Self(key: key, other: other, wanted: .matches, lengthMin: lengthMin), matches(withLengths)) }
         return .read(Self(key: key, other: other, wanted: isLength ? .length : .text), isLength ? .integer : .valueOrEmpty)
     }

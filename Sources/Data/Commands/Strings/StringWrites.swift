@@ -7,7 +7,10 @@ package struct SetStrings: WriteOperation {
         package var key: Key
         package var value: Bytes
 
-        package init(key: Key = [], value: Bytes = []) { (self.key, self.value) = (key, value) }
+        package init(key: Key = [], value: Bytes = []) {
+            self.key = key
+            self.value = value
+        }
 
         mutating func operands(_ coder: inout OperandCoder) {
             coder.key(&key, .write)
@@ -19,7 +22,10 @@ package struct SetStrings: WriteOperation {
     /// Sets nothing if any of the keys exists.
     package var onlyIfAbsent: Bool
 
-    package init(pairs: [Pair] = [], onlyIfAbsent: Bool = false) { (self.pairs, self.onlyIfAbsent) = (pairs, onlyIfAbsent) }
+    package init(pairs: [Pair] = [], onlyIfAbsent: Bool = false) {
+        self.pairs = pairs
+        self.onlyIfAbsent = onlyIfAbsent
+    }
 
     package static let commands: [DataCommand] = [
         DataCommand(
@@ -66,7 +72,9 @@ package struct Append: WriteOperation {
     package var resultBytesMax: UInt32
 
     package init(key: Key = [], value: Bytes = [], resultBytesMax: UInt32 = .max) {
-        (self.key, self.value, self.resultBytesMax) = (key, value, resultBytesMax)
+        self.key = key
+        self.value = value
+        self.resultBytesMax = resultBytesMax
     }
 
     package static let commands: [DataCommand] = .single(
@@ -104,7 +112,8 @@ struct SetRange: WriteOperation {
         "setrange", arity: 4, .slowWrite, keys: .updates, .string, since: "2.2.0", complexity: "O(N)",
         "Overwrites a part of a value, from an offset on. Creates the key if it doesn't exist."
     ) {
-        let (key, offset) = (try $0.key(1), try $0.integer(2))
+        let key = try $0.key(1)
+        let offset = try $0.integer(2)
         guard offset >= 0 else { throw RequestError("ERR offset is out of range") }
         let part = try $0.value(3)
         // Without anything to write, Redis returns the length, and does not create the key.
@@ -168,7 +177,10 @@ package struct DeleteIfEqual: WriteOperation {
     package var key: Key
     package var expected: Bytes
 
-    package init(key: Key = [], expected: Bytes = []) { (self.key, self.expected) = (key, expected) }
+    package init(key: Key = [], expected: Bytes = []) {
+        self.key = key
+        self.expected = expected
+    }
 
     package static let commands: [DataCommand] = .single(
         "delifeq", arity: 3, .fastRemoval, keys: .readsAndDeletes, .string, since: "9.0.0", "Deletes a key if its value is the given one."

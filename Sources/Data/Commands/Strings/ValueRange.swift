@@ -39,11 +39,13 @@ extension ValueRange {
 
     /// Flags as u8 (1 in bits, 2 has an end), the first position, and the last one if the range has an end.
     mutating func operands(_ coder: inout OperandCoder) {
-        var (flags, last): (UInt8, Int64) = ((isInBits ? 1 : 0) | (through == nil ? 0 : 2), through ?? 0)
+        var flags: UInt8 = (isInBits ? 1 : 0) | (through == nil ? 0 : 2)
+        var last: Int64 = through ?? 0
         coder.number(&flags)
         coder.require(flags < 4, "the flags of a range")
         coder.number(&from)
         if flags & 2 != 0 { coder.number(&last) }
-        (isInBits, through) = (flags & 1 != 0, flags & 2 != 0 ? last : nil)
+        isInBits = flags & 1 != 0
+        through = flags & 2 != 0 ? last : nil
     }
 }

@@ -52,7 +52,8 @@ package final class BackupLog {
     package func append(_ entries: [SlottedEntry]) throws(StorageError) {
         guard let end = entries.last else { return }
         if let segments { try segments.append(entries) } else { try insert(entries) }
-        (last, lastStamp) = (end.slot, end.entry.stamp)
+        last = end.slot
+        lastStamp = end.entry.stamp
     }
 
     private func insert(_ entries: [SlottedEntry]) throws(StorageError) {
@@ -71,7 +72,8 @@ package final class BackupLog {
     package func add(_ correction: EntryTimes.Correction) throws(StorageError) {
         if let segments { return try segments.add(correction) }
         let connection: Connection = try connect()
-        let (first, last): (UInt64, UInt64) = (correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue)
+        let first: UInt64 = correction.slots.lowerBound.rawValue
+        let last: UInt64 = correction.slots.upperBound.rawValue
         try stored(path) { () throws(SQLiteError) in
             try connection.execute(
                 """
@@ -134,7 +136,8 @@ package final class BackupLog {
         return try stored(path) { () throws(SQLiteError) in
             let statement: Statement = try connection.prepare(LogRow.read)
             try statement.bind(first.next.rawValue, at: 1)
-            var (page, byteCount): ([SlottedEntry], Int) = ([], 0)
+            var page: [SlottedEntry] = []
+            var byteCount: Int = 0
             while byteCount < Self.pageBytesMax, try statement.step(), let row = LogRow.entry(statement),
                 row.slot == first.next.advanced(by: page.count), row.slot <= end
             {

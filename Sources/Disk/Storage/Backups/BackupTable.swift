@@ -9,7 +9,10 @@ package struct BackupTable {
     package let path: String
     private let medium: StorageMedium
 
-    package init(path: String, medium: StorageMedium) { (self.path, self.medium) = (path, medium) }
+    package init(path: String, medium: StorageMedium) {
+        self.path = path
+        self.medium = medium
+    }
 
     /// Makes the file of a shard that has applied nothing.
     package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {

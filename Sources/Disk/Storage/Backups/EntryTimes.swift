@@ -8,7 +8,10 @@ package struct EntryTimes {
         package let slots: ClosedRange<Slot>
         package let time: UInt64
 
-        package init(slots: ClosedRange<Slot>, time: UInt64) { (self.slots, self.time) = (slots, time) }
+        package init(slots: ClosedRange<Slot>, time: UInt64) {
+            self.slots = slots
+            self.time = time
+        }
     }
 
     /// A stamp that is further ahead of the nodes' clocks says nothing of its entry.
@@ -32,7 +35,8 @@ package struct EntryTimes {
 
     /// The number of corrections that begin at this slot or before it.
     private func count(upTo slot: Slot) -> Int {
-        var (low, high): (Int, Int) = (0, corrections.count)
+        var low: Int = 0
+        var high: Int = corrections.count
         while low < high {
             let middle: Int = (low + high) / 2
             if corrections[middle].slots.lowerBound <= slot { low = middle + 1 } else { high = middle }

@@ -31,7 +31,10 @@ final class LogSegments {
     private static let headerBytes: Int = 24
 
     /// `prefix` has a directory.
-    init(_ prefix: String, _ fileSystem: any StorageFileSystem) { (self.prefix, self.fileSystem) = (prefix, fileSystem) }
+    init(_ prefix: String, _ fileSystem: any StorageFileSystem) {
+        self.prefix = prefix
+        self.fileSystem = fileSystem
+    }
 
     /// The bytes are durable on return, and the names after the next sync of the directory.
     ///

@@ -15,7 +15,11 @@ package struct WritesFile {
         let command: String
 
         package init(_ entry: SlottedEntry, node: String?, keys: [Key], command: String) {
-            (slot, stamp, self.node, self.keys, self.command) = (entry.slot, entry.entry.stamp, node, keys, command)
+            slot = entry.slot
+            stamp = entry.entry.stamp
+            self.node = node
+            self.keys = keys
+            self.command = command
         }
     }
 

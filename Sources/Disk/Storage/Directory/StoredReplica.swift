@@ -32,12 +32,16 @@ package struct StoredReplica: Sendable {
         guard let found, let (identity, acceptor, members) = found else {
             throw StorageError(.other, "there is no replica in \(directory)")
         }
-        (self.directory, owner, chosenUpTo, compactedUpTo) = (directory, identity.owner, acceptor.chosenUpTo, acceptor.compactedUpTo)
+        self.directory = directory
+        owner = identity.owner
+        chosenUpTo = acceptor.chosenUpTo
+        compactedUpTo = acceptor.compactedUpTo
         tablePath = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
         isUnborn = acceptor.stage == .bootstrapping || acceptor.stage == .ready
         voter = acceptor.stage == .bootstrapped ? identity.replica.life : nil
         let hasJoined: Bool = acceptor.stage == .bootstrapped || acceptor.chosenUpTo > .none
-        (hasKeys, genesis) = (hasJoined && !identity.replica.incarnation.isWitness, hasJoined ? members : [])
+        hasKeys = hasJoined && !identity.replica.incarnation.isWitness
+        genesis = hasJoined ? members : []
     }
 
     /// Whether it has bootstrapped its group, and still votes.
@@ -160,7 +164,8 @@ package struct StoredReplica: Sendable {
                 let next: Slot = log.last.advanced(by: page.count + 1)
                 guard row.slot >= next else { throw .damaged(ledgerPath, "its log has slot \(row.slot) out of order") }
                 if row.slot > next, row.slot <= (applied ?? .none).next {
-                    (log, page) = (BackupLog(path: logPath, after: row.slot.advanced(by: -1), medium: medium), [])
+                    log = BackupLog(path: logPath, after: row.slot.advanced(by: -1), medium: medium)
+                    page = []
                 } else if row.slot > next, next <= chosenSomewhere {
                     hasHole = true
                     break

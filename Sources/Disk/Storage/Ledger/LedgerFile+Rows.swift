@@ -67,9 +67,9 @@ extension LedgerFile {
     borrowing func lastSlot() throws(StorageError) -> Slot {
         try stored(path) { () throws(SQLiteError) in
             for segment in segmentMap.segments.reversed() {
-                let (rows, first, last) = (
-                    segmentMap.places(of: segment), segmentMap.firstSlot(of: segment), segmentMap.lastSlot(of: segment)
-                )
+                let rows = segmentMap.places(of: segment)
+                let first = segmentMap.firstSlot(of: segment)
+                let last = segmentMap.lastSlot(of: segment)
                 let newest = try connection.integer(
                     """
                     SELECT max(slot) FROM log_rows

@@ -119,7 +119,8 @@ extension LedgerFile {
         let rows = try connection.prepare("SELECT place, length(payload) FROM log_rows WHERE place >= ?1 AND place < ?2 ORDER BY place")
         try rows.bind(range.lowerBound, at: 1)
         try rows.bind(range.upperBound, at: 2)
-        var (count, bytes) = (0, 0)
+        var count = 0
+        var bytes = 0
         while try rows.step() {
             count += 1
             bytes += Int(rows.integer(1))

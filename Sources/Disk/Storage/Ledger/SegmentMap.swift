@@ -75,7 +75,8 @@ struct SegmentMap: Hashable, Sendable {
         // The newest segment is almost always the one.
         guard let last = segments.last, last.number >= number else { return segments.endIndex }
         if last.number == number { return segments.endIndex - 1 }
-        var (low, high) = (segments.startIndex, segments.endIndex)
+        var low = segments.startIndex
+        var high = segments.endIndex
         while low < high {
             let middle = (low + high) / 2
             if segments[middle].number < number { low = middle + 1 } else { high = middle }

@@ -46,7 +46,8 @@ extension SnapshotStore {
         let contents =
             expected.incarnation.isWitness
             ? try SnapshotContents(replacingLogStartAt: path, of: expected, medium) : try SnapshotContents(path: path, vfs: medium.vfs)
-        let (found, own) = (contents.state.owner, expected.owner)
+        let found = contents.state.owner
+        let own = expected.owner
         guard found.cluster == own.cluster, found.shard == own.shard, found.shardName == own.shardName else {
             throw StorageError(.foreign, "the snapshot at slot \(slot) is that of shard \(found.shardName) of cluster \(found.cluster)")
         }

@@ -31,7 +31,8 @@ enum AbsentKeyRows {
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> AbsentKeys? {
         guard try connection.hasTable("absent_keys") else { return AbsentKeys() }
         let rows = try connection.checkedRows("SELECT key_checksum, version, checksum FROM absent_keys") { row in
-            let (key, version) = (row.unsigned(0), row.unsigned(1))
+            let key = row.unsigned(0)
+            let version = row.unsigned(1)
             return RowChecksum.of(absentKey: key, version: version) == row.unsigned(2) ? (key, version) : nil
         }
         return rows.map { AbsentKeys(Dictionary($0, uniquingKeysWith: { $1 })) }

@@ -440,7 +440,8 @@ struct AppliedTable: ~Copyable {
     mutating func take(over other: inout AppliedTable) {
         backlog = other.takeBacklog()
         waitingReads = other.waitingReads
-        (recorder, reportedWantsStep) = (other.recorder, other.reportedWantsStep)
+        recorder = other.recorder
+        reportedWantsStep = other.reportedWantsStep
         recorder.owesAllParts = true
         flushes = other.flushes
         schedule.takesOver(from: other.schedule)

@@ -18,7 +18,10 @@ final class CachedElements {
     private static let entryBytes: Int = 128
     private static let evictedAtOnceMax: Int = 64
 
-    init(of collection: UInt64, index: Int) { (self.collection, self.index) = (collection, index) }
+    init(of collection: UInt64, index: Int) {
+        self.collection = collection
+        self.index = index
+    }
 
     static func byteCount(_ key: Bytes, _ value: Bytes) -> Int { entryBytes + key.count + value.count }
 

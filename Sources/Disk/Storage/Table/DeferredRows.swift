@@ -30,7 +30,8 @@ enum DeferredRows {
     static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> DeferredCommands? {
         guard try connection.hasTable("deferred") else { return DeferredCommands() }
         let rows = try connection.checkedRows("SELECT id, checksum, bytes FROM deferred") { row in
-            let (id, bytes) = (row.unsigned(0), row.bytes(2))
+            let id = row.unsigned(0)
+            let bytes = row.bytes(2)
             return RowChecksum.of(deferred: id, bytes) == row.unsigned(1) ? (id, bytes) : nil
         }
         return rows.flatMap { try? DeferredCommands(records: Dictionary($0) { $1 }) }

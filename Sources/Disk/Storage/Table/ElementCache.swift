@@ -67,7 +67,11 @@ final class ElementCache {
 
     func remove(_ collection: UInt64) { if let cached = byCollection[collection] { remove(cached) } }
 
-    func removeAll() { (byCollection, clock, byteCount) = ([:], [], 0) }
+    func removeAll() {
+        byCollection = [:]
+        clock = []
+        byteCount = 0
+    }
 
     func fit(bytesMax: Int) {
         self.bytesMax = bytesMax

@@ -104,10 +104,12 @@ struct ElementWriter: ~Copyable {
             WHERE collection = \(collection) ORDER BY place LIMIT \(Self.elementsPerStep)
             """
         ) { (place: $0.bytes(0), longBytes: $0.integer(1), inlineBytes: $0.integer(2)) }
-        var (count, byteCount) = (0, Int64(0))
+        var count = 0
+        var byteCount = Int64(0)
         for (place, longBytes, inlineBytes) in first where byteCount < Self.bytesPerStep {
             if longBytes > 0 { try Self.run(deleteLong, place, collection) }
-            (count, byteCount) = (count + 1, byteCount + longBytes + inlineBytes + Int64(place.count + Self.rowOverheadBytes))
+            count = count + 1
+            byteCount = byteCount + longBytes + inlineBytes + Int64(place.count + Self.rowOverheadBytes)
         }
         if count > 0 {
             try Self.run(

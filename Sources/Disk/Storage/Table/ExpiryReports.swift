@@ -64,7 +64,8 @@ struct ExpiryReports {
     /// Nil unless the shard's time has changed in another way than by its leader's clock.
     mutating func timeChange(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
         guard hasAdoptedTime || machine.clockOffset != reportedOffset else { return nil }
-        (hasAdoptedTime, reportedOffset) = (false, machine.clockOffset)
+        hasAdoptedTime = false
+        reportedOffset = machine.clockOffset
         return restart(&rows, machine)
     }
 
@@ -77,10 +78,12 @@ struct ExpiryReports {
     }
 
     private mutating func report(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> TableExpiry {
-        (reportedExpiry, isDebtReported) = (next, rows.hasExpiryDebt)
+        reportedExpiry = next
+        isDebtReported = rows.hasExpiryDebt
         let offset: ClockOffset = machine.clockOffset
         var report: TableExpiry = TableExpiry(time: offset.groupTime(of: rows.time), next: next.map(offset.groupTime), expired: expired)
-        (report.hasDebt, report.clockOffset) = (isDebtReported, offset)
+        report.hasDebt = isDebtReported
+        report.clockOffset = offset
         return report
     }
 }

@@ -306,7 +306,11 @@ struct OverlaidRows: Rows {
 
     mutating func removeAll() {
         memory.changes = RowChanges(after: memory.largestID, clearsAllRows: true)
-        if noted != nil { (noted, isFlushNoted, notedElements) = ([], true, []) }
+        if noted != nil {
+            noted = []
+            isFlushNoted = true
+            notedElements = []
+        }
         cache.removeAll()
         elementCache.removeAll()
         memory.hidesFile = true

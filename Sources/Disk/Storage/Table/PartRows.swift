@@ -25,7 +25,8 @@ enum PartRows {
             try remove.run(with: name)
             try unlock.run(with: name)
             guard let part else { continue }
-            let (open, bytes): (OpenTransaction, Bytes) = (part.open, part.bytes)
+            let open: OpenTransaction = part.open
+            let bytes: Bytes = part.bytes
             let participants: String = open.participants.map(\.shard).joined(separator: " ")
             try put.binding(bytes, at: 7) { () throws(SQLiteError) in
                 try put.run(with: name, "\(open.state)", open.slot, part.time, participants, RowChecksum.of(part: bytes))

@@ -49,7 +49,10 @@ final class RowCache {
         while byteCount > bytesMax { moveHand() }
     }
 
-    func removeAll() { (entries, byteCount) = (KeyMap(), 0) }
+    func removeAll() {
+        entries = KeyMap()
+        byteCount = 0
+    }
 
     private func moveHand() {
         hand = (hand + 1) % entries.keys.count

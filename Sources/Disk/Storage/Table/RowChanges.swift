@@ -69,7 +69,12 @@ struct RowChanges: Sendable {
     }
 
     /// The file has the rows now. The elements stay.
-    mutating func forgetRows() { (byKey, made, dropped, rowBytes) = (KeyMap(), [], [], 0) }
+    mutating func forgetRows() {
+        byKey = KeyMap()
+        made = []
+        dropped = []
+        rowBytes = 0
+    }
 
     /// An element without a value is gone.
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
@@ -131,7 +136,8 @@ struct RowChanges: Sendable {
 
     /// The rows to insert into the file, or to update there. They ascend by id, because neighbours share pages.
     var upserts: some Sequence<(key: [UInt8], row: HeldRow, isInserted: Bool)> {
-        let (keys, changes) = (byKey.keys, byKey.values)
+        let keys = byKey.keys
+        let changes = byKey.values
         // Two numbers are sorted much faster than a row with its references.
         var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }
         order.sort { $0.id < $1.id }

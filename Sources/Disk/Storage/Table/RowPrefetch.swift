@@ -42,7 +42,8 @@ final class RowPrefetch: Sendable {
     private let waitingCount: Atomic<Int> = Atomic(0)
 
     init(path: String, vfs: String?, pool: ThreadPool) {
-        (self.vfs, self.pool) = (vfs, pool)
+        self.vfs = vfs
+        self.pool = pool
         state = Mutex(State(path: path))
     }
 

@@ -52,7 +52,10 @@ final class StoredRows {
     }
 
     /// Until the next look-up.
-    func close(at state: TableState) { (reader, closedAt) = (nil, state) }
+    func close(at state: TableState) {
+        reader = nil
+        closedAt = state
+    }
 
     func beginReading() { isReading = true }
 

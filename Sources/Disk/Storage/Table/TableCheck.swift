@@ -10,7 +10,9 @@ enum TableCheck {
         if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
         guard let state = try TableState.read(connection, path) else { return ["there is no state row"] }
         var problems: [String] = []
-        var (count, largest, hash): (UInt64, UInt64, UInt64) = (0, 0, 0)
+        var count: UInt64 = 0
+        var largest: UInt64 = 0
+        var hash: UInt64 = 0
         var others = OtherDatabases()
         try stored(path) { () throws(SQLiteError) in
             let rows = try connection.prepare("SELECT \(StoredRows.checkedColumns) FROM key_values")

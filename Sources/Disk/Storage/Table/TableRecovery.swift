@@ -34,7 +34,8 @@ struct TableRecovery: Sendable {
         var leastSlot: Slot?
         var isMadeAgain = false
         var rest: [SlottedEntry] = []
-        let (chosenUpTo, limits) = (ledger.acceptor.chosenUpTo, medium.limits)
+        let chosenUpTo = ledger.acceptor.chosenUpTo
+        let limits = medium.limits
         while table.applied.appliedUpTo < chosenUpTo {
             let applied = table.applied.appliedUpTo
             let early = applied.distance(to: chosenUpTo) - limits.replayEntriesMax

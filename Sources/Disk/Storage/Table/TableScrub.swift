@@ -40,7 +40,10 @@ struct TableScrub: ~Copyable {
             rowCount += 1
             byteCount += try StoredRows.check(page).byteCount
         }
-        if rowCount < Self.rowsPerStep, byteCount < Self.bytesPerStep { (position, element) = (0, (0, [])) }
+        if rowCount < Self.rowsPerStep, byteCount < Self.bytesPerStep {
+            position = 0
+            element = (0, [])
+        }
         return false
     }
 
@@ -48,7 +51,8 @@ struct TableScrub: ~Copyable {
         element = try elements.binding(last.subkey, at: 1) { () throws(SQLiteError) in
             try elements.bind(last.collection, at: 2)
             try elements.bind(Int64(Self.rowsPerStep), at: 3)
-            var (byteCount, rowCount) = (0, 0)
+            var byteCount = 0
+            var rowCount = 0
             var next = last
             while byteCount < Self.bytesPerStep, try elements.step() {
                 next = (elements.unsigned(0), elements.bytes(1))
@@ -56,7 +60,8 @@ struct TableScrub: ~Copyable {
                 guard Element.checksum(next.subkey, value) == elements.unsigned(3) else {
                     throw .damagedRow(id: next.collection, of: "elements")
                 }
-                (byteCount, rowCount) = (byteCount + value.count, rowCount + 1)
+                byteCount = byteCount + value.count
+                rowCount = rowCount + 1
             }
             return rowCount < Self.rowsPerStep && byteCount < Self.bytesPerStep ? nil : next
         }

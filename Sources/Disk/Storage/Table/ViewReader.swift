@@ -11,7 +11,10 @@ final class ViewReader: Sendable {
     private let droppedUpTo: Atomic<UInt64> = Atomic(0)
     private let isClosed: Atomic<Bool> = Atomic(false)
 
-    init(executor: any StorageExecutor, handlers: StorageHandlers) { (self.executor, self.handlers) = (executor, handlers) }
+    init(executor: any StorageExecutor, handlers: StorageHandlers) {
+        self.executor = executor
+        self.handlers = handlers
+    }
 
     func drop(through number: UInt64) { droppedUpTo.store(number, ordering: .relaxed) }
     func close() { isClosed.store(true, ordering: .relaxed) }

@@ -41,15 +41,15 @@ final class TransactionExecutor {
         let commands: [Command] = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
         // Only a procedure lists the keys of several shards.
-        if queued.hasScripts || concernsAllShards && commands.contains(where: { $0.write == nil && $0.concernsAllKeys }) {
+        if queued.hasScripts || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
             return runAsProcedure(queued, action, dispatcher)
         }
         let writes: Bool = commands.contains { $0.write != nil }
         let isPlain: Bool = !parts.contains(where: \.isDeferred)
         let watched: [WatchedKey] = client.watched
         var keys: [Key] { queued.keys + watched.map(\.key) }
-        let isLogged: Bool = writes || isPlain && order.logsRead(of: keys)
-        let mustWait: Bool = concernsAllShards || !isPlain && (!writes || order.holdsPublications)
+        let isLogged: Bool = writes || (isPlain && order.logsRead(of: keys))
+        let mustWait: Bool = concernsAllShards || (!isPlain && (!writes || order.holdsPublications))
         var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? dispatcher.kind(ofWrite: .several(keys), commands) : .query
         // Transactions across shards are answered in any order, and so would be their messages.
         if kind == .crossShard, !isPlain { kind = .alone }

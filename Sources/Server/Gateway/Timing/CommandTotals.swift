@@ -41,7 +41,7 @@ struct CommandTotals {
 
     mutating func add(error text: some Swift.Collection<UInt8>, command: Int?) {
         errorCount += 1
-        // Other bytes could end the line or the name of a field.
+        // A space, a colon or a control character in the code would break the line of `INFO`.
         let word = text.prefix(32).prefix { $0 > UInt8(ascii: " ") && $0 < 0x7F && $0 != UInt8(ascii: ":") }
         let code = word.isEmpty ? "ERR" : String(decoding: word, as: UTF8.self)
         if errors.count < Self.errorCodesMax || errors[code] != nil { errors[code, default: 0] += 1 }
@@ -85,7 +85,7 @@ struct CommandTotals {
             })
     }
 
-    /// Those that have been answered, as in Redis.
+    /// One field for each command that has been answered, as in Redis.
     var fields: [(String, String)] {
         CommandTable.withSubcommands.compactMap { command in
             guard totals.indices.contains(command.ordinal), totals[command.ordinal].count > 0 else { return nil }

@@ -21,7 +21,8 @@ package enum ClusterFindings {
     }
 
     private static func size(of cluster: ClusterDescription) -> CheckFinding {
-        let (nodes, shards) = (cluster.nodes.count, cluster.shards.count)
+        let nodes = cluster.nodes.count
+        let shards = cluster.shards.count
         let counts = Set(cluster.shards.map { cluster.nodes(of: $0).count })
         let need =
             counts == [nodes]

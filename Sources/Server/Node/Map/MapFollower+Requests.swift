@@ -98,7 +98,8 @@ extension MapFollower {
     private func take(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
         guard map.epoch >= epoch else { throw ClusterMap.conflict }
         guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }
-        var (next, reply) = (try configuration.changed(to: file), AdministrationReply.done)
+        var next = try configuration.changed(to: file)
+        var reply = AdministrationReply.done
         if control != nil, next.file.rows != file.rows {
             do throws(ExitFailure) {
                 try file.store(at: next.path)
@@ -115,7 +116,8 @@ extension MapFollower {
     }
 
     private func middle(of name: String) throws(ExitFailure) -> [UInt8] {
-        let (cluster, path) = (configuration.cluster, "\(configuration.directory)/\(name)")
+        let cluster = configuration.cluster
+        let path = "\(configuration.directory)/\(name)"
         guard let shard = cluster.shards.first(where: { $0.name == name }), ReplicaPaths.isReplica(path) else {
             throw .configuration("this node has no replica of such a shard: see decree status for those that have")
         }

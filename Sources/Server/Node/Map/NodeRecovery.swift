@@ -22,8 +22,10 @@ package struct NodeRecovery {
 
     /// After a failure the directory is as it was.
     func prepare(_ restore: Restore) throws(ExitFailure) -> [String] {
-        let (directory, rows): (String, ClusterRows) = (configuration.directory, rowsWithoutOthers)
-        let (work, map): (String, String) = ("\(directory)/\(Self.unfinished)", ClusterDescription.mapName)
+        let directory: String = configuration.directory
+        let rows: ClusterRows = rowsWithoutOthers
+        let work: String = "\(directory)/\(Self.unfinished)"
+        let map: String = ClusterDescription.mapName
         try? FileManager.default.removeItem(atPath: work)
         defer { try? FileManager.default.removeItem(atPath: work) }
         try Self.make(work)

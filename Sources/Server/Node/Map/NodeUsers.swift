@@ -22,7 +22,11 @@ actor NodeUsers {
     private static let attemptsMax: Int = 20
 
     init(files: Users, changes: UserChanges, isNew: Bool, directory: String, _ runtime: NodeRuntimeHandle, log: Logger) {
-        (self.files, self.changes, path, self.runtime, self.log) = (files, changes, Self.path(directory), runtime, log)
+        self.files = files
+        self.changes = changes
+        path = Self.path(directory)
+        self.runtime = runtime
+        self.log = log
         self.isNew = isNew
     }
 

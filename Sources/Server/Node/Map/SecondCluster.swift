@@ -46,7 +46,8 @@ struct SecondCluster {
     }
 
     var advice: String {
-        let (directory, node): (String, String) = (configuration.directory, configuration.node.name)
+        let directory: String = configuration.directory
+        let node: String = configuration.node.name
         return """
             \(directory) holds a second cluster, and does not serve: a node at \(caller.host) counts \(node) as part of a larger cluster than \
             \(configuration.path) describes. Move \(directory) away, and keep it: it has the writes that it took meanwhile. Then start with \

@@ -85,7 +85,8 @@ struct NodeMetrics {
     }
 
     private mutating func writeClients() {
-        let (gateway, counters) = (report.gateway, report.gateway.counters)
+        let gateway = report.gateway
+        let counters = report.gateway.counters
         metrics.gauge("decree_clients", "Connected clients.", Double(gateway.clients))
         metrics.gauge("decree_clients_max", "How many clients may be connected.", Double(gateway.clientsMax))
         metrics.counter("decree_client_connections_total", "Connections of clients, also refused ones.", Double(counters.connections))

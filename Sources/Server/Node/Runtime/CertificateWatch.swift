@@ -7,15 +7,20 @@ struct CertificateWatch: Sendable {
     private let encryption: Encryption
     private let log: Logger
 
-    init(_ encryption: Encryption, log: Logger) { (self.encryption, self.log) = (encryption, log) }
+    init(_ encryption: Encryption, log: Logger) {
+        self.encryption = encryption
+        self.log = log
+    }
 
     /// Until the task is cancelled. A line comes again when its text or the certificate changes.
     func run() async {
-        var (checked, logged): (CertificateExpiry?, [String]) = (nil, [])
+        var checked: CertificateExpiry? = nil
+        var logged: [String] = []
         repeat {
             let findings: [ClusterFinding] = StatusDocument.Certificate(encryption.expiry).findings(of: "this node")
             if checked != encryption.expiry {
-                (checked, logged) = (encryption.expiry, [])
+                checked = encryption.expiry
+                logged = []
                 if let refusal = await encryption.refusal() { log.error("nodes with this authority.pem refuse this node: \(refusal)") }
             }
             for finding in findings where !logged.contains(finding.text) {

@@ -38,5 +38,8 @@ final class LoopTiming: TimingPort {
 
     func wake(at instant: Instant) { alarm.set(alarmNumber, to: instant) }
 
-    func stop() { (endIteration, woke) = (nil, nil) }
+    func stop() {
+        endIteration = nil
+        woke = nil
+    }
 }

@@ -26,7 +26,10 @@ final class NodeRuntime {
     private let sentinel: SentinelWatch?
 
     init(_ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGateway) {
-        let (cluster, node, log, eventLoop) = (parts.groups.cluster, parts.node, parts.log, loop.eventLoop)
+        let cluster = parts.groups.cluster
+        let node = parts.node
+        let log = parts.log
+        let eventLoop = loop.eventLoop
         let isFirst = loop.index == LoopPlacement.first
         let shards = NodeShards(parts, loop: loop, members: allShards)
         let transport = isFirst ? Self.makeTransport(parts, shards) : nil
@@ -115,7 +118,8 @@ final class NodeRuntime {
 
     /// For the first loop. Moves those ports whose addresses differ.
     func movePorts(from former: NodeDescription, to next: NodeDescription) -> EventLoopFuture<Void> {
-        let (peer, client) = (next.listening(for: next.peer), next.listening(for: next.client))
+        let peer = next.listening(for: next.peer)
+        let client = next.listening(for: next.client)
         let moves = [
             peer == former.listening(for: former.peer) ? nil : ports?.peers.move(to: peer),
             client == former.listening(for: former.client) ? nil : ports?.clients.move(to: client),

@@ -38,7 +38,9 @@ final class NodeStorage: Sendable {
         func open(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil) throws(StorageError)
             -> Replica
         {
-            let (cluster, shard, mailbox) = (groups.cluster, groups.all[ordinal], mailboxes[groups.owners[ordinal]])
+            let cluster = groups.cluster
+            let shard = groups.all[ordinal]
+            let mailbox = mailboxes[groups.owners[ordinal]]
             let nodeNames = Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) })
             var limits = StorageLimits()
             limits.logBytesMax = cluster.settings.logBytesMax
@@ -110,7 +112,9 @@ final class NodeStorage: Sendable {
     /// only after the cluster file has passed the range check. Otherwise a refused file would leave directories behind, and the node could
     /// not start with the previous cluster file either (`checkFits`).
     private static func openAll(_ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads) throws(StorageError) -> [Int: Replica] {
-        let (directory, node, log) = (opener.directory, opener.node, opener.log)
+        let directory = opener.directory
+        let node = opener.node
+        let log = opener.log
         var replicas: [Int: Replica] = [:]
         func openEach(_ ordinals: [Int]) throws(StorageError) {
             let queues = ordinals.map { _ in threads.makeQueues() }

@@ -41,7 +41,8 @@ final class ShardOnOtherLoop: CommandExecutor {
             executor.execute(command, isLocal: isLocal, connection: connection) {
                 [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasTable] reply in
                 loop.post(to: origin) {
-                    (caller.value.shard.featureLevel, caller.value.shard.hasTable) = (level, hasTable)
+                    caller.value.shard.featureLevel = level
+                    caller.value.shard.hasTable = hasTable
                     caller.value.completion(reply)
                 }
             }

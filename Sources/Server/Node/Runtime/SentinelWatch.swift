@@ -16,7 +16,11 @@ final class SentinelWatch {
     private var serves: Bool = false
     private var timer: Scheduled<Void>?
 
-    init(node: NodeID, shards: NodeShards, log: Logger) { (self.node, self.shards, self.log) = (node, shards, log) }
+    init(node: NodeID, shards: NodeShards, log: Logger) {
+        self.node = node
+        self.shards = shards
+        self.log = log
+    }
 
     func start() {
         update(isStopping: false)

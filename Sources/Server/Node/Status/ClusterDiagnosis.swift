@@ -122,14 +122,14 @@ package struct ClusterDiagnosis {
     private var lostMajority: ClusterFinding? {
         guard !withoutMajority.isEmpty else { return nil }
         let nodes: [ClusterStatus.Answer] = status.nodes.filter { missing.contains($0.name) }
-        let (down, empty): ([String], [String]) = (
-            nodes.filter { $0.status == nil }.map(\.name), nodes.filter { $0.status != nil }.map(\.name)
-        )
+        let down: [String] = nodes.filter { $0.status == nil }.map(\.name)
+        let empty: [String] = nodes.filter { $0.status != nil }.map(\.name)
         let causes: [String?] = [
             down.isEmpty ? nil : "\(NameList.text(down)) \(down.count == 1 ? "does" : "do") not answer",
             empty.isEmpty ? nil : "\(NameList.text(empty)) \(empty.count == 1 ? "has lost its" : "have lost their") replicas",
         ]
-        let (count, total): (Int, Int) = (withoutMajority.count, status.shardNames.count)
+        let count: Int = withoutMajority.count
+        let total: Int = status.shardNames.count
         let effect: String =
             count == 1
             ? "\(withoutMajority[0]) has no leader: its commands wait"
@@ -142,7 +142,8 @@ package struct ClusterDiagnosis {
     }
 
     private func finding(of symptom: Symptom) -> ClusterFinding {
-        let (names, isOne): (String, Bool) = (NameList.text(shards[symptom] ?? []), shards[symptom]?.count == 1)
+        let names: String = NameList.text(shards[symptom] ?? [])
+        let isOne: Bool = shards[symptom]?.count == 1
         let (has, its, replica): (String, String, String) = isOne ? ("has", "its", "replica") : ("have", "their", "replicas")
         func verb(_ word: String) -> String { isOne ? word + (word == "do" ? "es" : "s") : word }
         func name(_ node: Int) -> String { Self.name(of: status.nodes[node]) }
@@ -236,7 +237,8 @@ package struct ClusterDiagnosis {
             guard let all = shard.undecided, let oldest = all.first else { return nil }
             let awaited: Set<String> = Set(all.flatMap { $0.waitingFor.isEmpty ? $0.participants : $0.waitingFor }).subtracting([shard.name]
             )
-            let (names, count): (String, Int) = (awaited.sorted().joined(separator: ", "), shard.undecidedCount ?? all.count)
+            let names: String = awaited.sorted().joined(separator: ", ")
+            let count: Int = shard.undecidedCount ?? all.count
             let keys: String = all.flatMap(\.keys).prefix(8).joined(separator: ", ")
             return ClusterFinding(
                 weight: .failure,
@@ -252,7 +254,8 @@ package struct ClusterDiagnosis {
     private static func name(of node: ClusterStatus.Answer) -> String { "\(node.datacenter) (\(node.name))" }
 
     private func finding(ofSilent node: ClusterStatus.Answer, _ downSince: [String: String]?) -> ClusterFinding {
-        let (name, reason): (String, String) = (Self.name(of: node), node.error ?? "no answer")
+        let name: String = Self.name(of: node)
+        let reason: String = node.error ?? "no answer"
         guard downSince == nil || downSince?[node.name] != nil else {
             return ClusterFinding(
                 weight: .warning, text: "\(name) runs, but its page can't be read from here: \(reason).",

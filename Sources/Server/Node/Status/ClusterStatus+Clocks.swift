@@ -28,7 +28,8 @@ extension ClusterStatus {
     /// Why two shards must not be merged yet. They would go on with the later time, and the other shard's keys would expire early.
     package func clockObstacle(toMerging source: String, into target: String) -> String? {
         let leads: [String: Int64] = clockLeads
-        let (first, second): (Int64, Int64) = (max(leads[source] ?? 0, 0), max(leads[target] ?? 0, 0))
+        let first: Int64 = max(leads[source] ?? 0, 0)
+        let second: Int64 = max(leads[target] ?? 0, 0)
         guard abs(first - second) > ClockReset.toleratedMilliseconds else { return nil }
         return "waits: the time of \(first > second ? source : target) is ahead, so keys would expire early. \(Self.clockAdvice)"
     }

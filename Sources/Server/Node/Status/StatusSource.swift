@@ -40,7 +40,10 @@ final class StatusSource: NodeDescriber {
     private let shards: NodeShards
     private let startedAt = WallClock.microseconds()
 
-    init(_ parts: NodeParts, shards: NodeShards) { (self.parts, self.shards) = (parts, shards) }
+    init(_ parts: NodeParts, shards: NodeShards) {
+        self.parts = parts
+        self.shards = shards
+    }
 
     private var cluster: ClusterDescription { shards.groups.cluster }
 

@@ -35,7 +35,8 @@ package struct Comparison: ParsableArguments {
 
     package func run(on testbed: Testbed) throws -> FindingReport {
         try require(rounds >= 1, "rounds: at least 1")
-        let (workloads, drivers): ([Workload], [any SystemDriver]) = (try chosenWorkloads(), try systems.drivers(on: testbed))
+        let workloads: [Workload] = try chosenWorkloads()
+        let drivers: [any SystemDriver] = try systems.drivers(on: testbed)
         // Checks all settings before any server starts.
         for workload in workloads {
             for driver in drivers where workload.runs(on: driver.peer) {
@@ -102,8 +103,14 @@ package struct Comparison: ParsableArguments {
 
     private func load(_ workload: Workload, _ driver: any SystemDriver, at node: Int, clients: Int) throws -> LoadSettings {
         var load = driver.load(try KeySpace(count: workload.dataset.keys, prefixes: KeySpace.prefixes(prefixes)), at: node)
-        (load.mix, load.command, load.valueSize, load.checksReplies) = (workload.mix, workload.command, workload.dataset.valueSize, true)
-        (load.clients, load.warmUp, load.seconds, load.isBatched) = (clients, seconds / 4, seconds, workload.batch != nil)
+        load.mix = workload.mix
+        load.command = workload.command
+        load.valueSize = workload.dataset.valueSize
+        load.checksReplies = true
+        load.clients = clients
+        load.warmUp = seconds / 4
+        load.seconds = seconds
+        load.isBatched = workload.batch != nil
         // etcd's gateway handles one request at a time on a connection.
         load.pipeline = load.peer == .redis ? workload.batch ?? pipeline : 1
         return load

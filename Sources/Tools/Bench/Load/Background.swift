@@ -59,7 +59,8 @@ extension LoadSettings {
     /// Keeps the load running until `body` returns.
     package func run(during body: (LoadControl) throws -> Void) throws -> LoadOutcome {
         var endless = try validated()
-        (endless.warmUp, endless.seconds) = (0, 86_400)
+        endless.warmUp = 0
+        endless.seconds = 86_400
         let load = endless.start()
         defer { load.control.stop() }
         try body(load.control)

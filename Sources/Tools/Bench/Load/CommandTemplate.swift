@@ -19,7 +19,10 @@ package struct CommandTemplate: Hashable, Sendable {
     let words: [Word]
     let reply: ExpectedReply
 
-    package init(_ words: [Word], reply: ExpectedReply) { (self.words, self.reply) = (words, reply) }
+    package init(_ words: [Word], reply: ExpectedReply) {
+        self.words = words
+        self.reply = reply
+    }
 }
 
 /// The reply that makes an operation a success.

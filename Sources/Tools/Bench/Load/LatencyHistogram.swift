@@ -28,7 +28,8 @@ package struct LatencyHistogram: Sendable {
 
     /// The microseconds that this percentage of the latencies does not exceed; 0 if there are none.
     package func percentile(_ percent: Double) -> Double {
-        var (remaining, index) = (max(1, Int((percent / 100 * Double(count)).rounded(.up))), 0)
+        var remaining = max(1, Int((percent / 100 * Double(count)).rounded(.up)))
+        var index = 0
         while index < Self.bucket(longest), remaining > buckets[index] {
             remaining -= Int(buckets[index])
             index += 1

@@ -67,7 +67,9 @@ package struct LoadSettings: Sendable {
     /// Settings for a load that writes each key once, or reads it.
     package func filling(mix: Mix = .set, valueSize: Int? = nil) -> LoadSettings {
         var settings = self
-        (settings.isFill, settings.mix, settings.valueSize) = (true, mix, valueSize ?? self.valueSize)
+        settings.isFill = true
+        settings.mix = mix
+        settings.valueSize = valueSize ?? self.valueSize
         settings.isReadOnly = false
         settings.waitFor = 0
         settings.rate = nil

@@ -57,7 +57,8 @@ struct OperationSource {
     mutating func write(_ next: Next, _ dialect: Dialect, into queue: inout ByteQueue) {
         if let command = settings.command { return write(command, key: next.key, into: &queue) }
         let start = next.request == .set ? random.number(below: Self.valueStarts) : 0
-        let (keys, size) = (keys, settings.valueSize)
+        let keys = keys
+        let size = settings.valueSize
         if settings.isChecked { stamp(next.number, at: start) }
         keyBytes.withUnsafeMutableBufferPointer { key in
             keys.write(next.key, into: key)

@@ -26,7 +26,8 @@ package struct Server {
     /// Sends encoded Redis commands as a pipeline, and passes over their replies, which may be long and nested. Returns the integer of
     /// the first reply, or the number of its items, and the bytes of all replies.
     func skim(_ requests: [[UInt8]]) throws(BenchFailure) -> (number: Int?, bytes: Int) {
-        var (missing, end): (Int, Int) = (requests.count, 0)
+        var missing: Int = requests.count
+        var end: Int = 0
         var (number, error): (Int?, String?)
         try exchange(requests.flatMap(\.self)) { input throws(MalformedReply) -> ((), end: Int)? in
             while missing > 0, end < input.count,
@@ -34,13 +35,16 @@ package struct Server {
                     in: UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(input)[end...]), itemsMax: 1 << 32)
             {
                 switch line {
-                case .array(let count): (missing, number) = (missing + count, end == 0 ? count : number)
+                case .array(let count):
+                    missing = missing + count
+                    number = end == 0 ? count : number
                 case .integer(let value) where end == 0: number = Int(value)
                 case .bulk(let count): end += count + 2
                 case .error(let text): error = String(decoding: text, as: UTF8.self)
                 default: break
                 }
-                (missing, end) = (missing - 1, end + length)
+                missing = missing - 1
+                end = end + length
             }
             return missing == 0 && end <= input.count ? ((), end) : nil
         }
@@ -54,7 +58,8 @@ package struct Server {
 
     private func request(_ request: Request, _ key: String, _ value: String) throws(BenchFailure) -> [UInt8]? {
         var output = ByteQueue(capacity: 512)
-        var (key, value) = (key, value)
+        var key = key
+        var value = value
         key.withUTF8 { key in value.withUTF8 { dialect.write(request, key: key, value: $0, into: &output) } }
         return try ask(Array(output.bytes), "a \(request)")
     }

@@ -21,7 +21,10 @@ struct RecoveryRun {
     /// Each point of the plots covers a tenth of a second.
     private func load(keys: Int) throws -> LoadSettings {
         var load = cluster.driver.load(try KeySpace(count: keys))
-        (load.clients, load.valueSize, load.interval, load.seed) = (options.clients, options.valueSize, 0.1, options.seed)
+        load.clients = options.clients
+        load.valueSize = options.valueSize
+        load.interval = 0.1
+        load.seed = options.seed
         return load
     }
 
@@ -33,7 +36,11 @@ struct RecoveryRun {
         let probes = [Mix.set, .get].map { mix in
             // One client for each node retries quickly until it succeeds.
             var probe = load
-            (probe.mix, probe.clients, probe.pause, probe.seconds, probe.drains) = (mix, load.endpoints.count, 0.002, 300, false)
+            probe.mix = mix
+            probe.clients = load.endpoints.count
+            probe.pause = 0.002
+            probe.seconds = 300
+            probe.drains = false
             return probe.start()
         }
         defer { for probe in probes { probe.control.stop() } }
@@ -67,7 +74,8 @@ struct RecoveryRun {
 
     private func followerAway(_ load: LoadSettings, isWiped: Bool) throws -> Measurement {
         try load.filling().run()
-        var (figures, events): ([Figure], Events) = ([], [])
+        var figures: [Figure] = []
+        var events: Events = []
         let outcome = try load.run { control in
             Clock.sleep(1)
             let undisturbed = control.rate { Clock.sleep(3) }
@@ -153,8 +161,10 @@ struct RecoveryRun {
     }
 
     private func runChecked(rate: Double?, during body: (inout Events) throws -> Void) throws -> (LoadOutcome, Events) {
-        var (load, events): (LoadSettings, Events) = (try load(keys: 1000), [])
-        (load.isChecked, load.rate) = (true, rate)
+        var load: LoadSettings = try load(keys: 1000)
+        var events: Events = []
+        load.isChecked = true
+        load.rate = rate
         return (try load.run { _ in try body(&events) }, events)
     }
 

@@ -19,7 +19,8 @@ struct Axis {
         self.scale = scale
         self.label = label
         let finite = values.filter { $0.isFinite && (scale != .logarithmic || $0 > 0) }
-        let (least, most) = (finite.min() ?? 0, finite.max() ?? 1)
+        let least = finite.min() ?? 0
+        let most = finite.max() ?? 1
         switch scale {
         case .linear:
             low = floor ?? min(0, least)
@@ -35,7 +36,8 @@ struct Axis {
 
     /// The position of a value, from 0 at the low end to 1 at the high end.
     func share(_ value: Double) -> Double {
-        let (from, to) = (position(low), position(high))
+        let from = position(low)
+        let to = position(high)
         return min(1, max(0, (position(value) - from) / (to - from)))
     }
 

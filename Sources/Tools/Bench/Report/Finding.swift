@@ -58,7 +58,11 @@ package struct Measurement {
     package init(
         _ figures: [Figure], errors: [String: Int] = [:], variant: String = "", timeline: [LoadResult.Point] = [], marks: [Plot.Mark] = []
     ) {
-        (self.figures, self.errors, self.variant, self.timeline, self.marks) = (figures, errors, variant, timeline, marks)
+        self.figures = figures
+        self.errors = errors
+        self.variant = variant
+        self.timeline = timeline
+        self.marks = marks
     }
 }
 

@@ -9,7 +9,10 @@ package struct FindingReport: Encodable {
         let variantTitle: String
 
         package init(_ scenario: String, _ title: String, note: String, variantTitle: String = "") {
-            (self.scenario, self.title, self.note, self.variantTitle) = (scenario, title, note, variantTitle)
+            self.scenario = scenario
+            self.title = title
+            self.note = note
+            self.variantTitle = variantTitle
         }
     }
 
@@ -26,7 +29,10 @@ package struct FindingReport: Encodable {
     package private(set) var findings: [Finding] = []
 
     package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
-        (self.title, self.subtitle, self.sections, self.notes) = (title, subtitle, sections, notes)
+        self.title = title
+        self.subtitle = subtitle
+        self.sections = sections
+        self.notes = notes
     }
 
     package mutating func add(_ measured: Measurement, _ scenario: String, _ system: String, size: Int? = nil, round: Int = 1) {
@@ -72,7 +78,8 @@ package struct FindingReport: Encodable {
 
     private func table(_ section: Section, _ rows: [Row]) -> [[String]] {
         let columns = rows.joined().flatMap(\.figures).map(\.name).distinct
-        let (hasVariants, hasErrors) = (!section.variantTitle.isEmpty, rows.joined().contains { !$0.errors.isEmpty })
+        let hasVariants = !section.variantTitle.isEmpty
+        let hasErrors = rows.joined().contains { !$0.errors.isEmpty }
         func line(_ name: String, _ variant: String, _ cells: [String], _ errors: String) -> [String] {
             [name] + (hasVariants ? [variant] : []) + cells + (hasErrors ? [errors] : [])
         }

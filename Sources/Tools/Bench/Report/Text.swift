@@ -23,7 +23,8 @@ package enum Text {
 
     package static func bytes(_ count: Double) -> String {
         let units = ["B", "KiB", "MiB", "GiB", "TiB"]
-        var (value, unit) = (count, 0)
+        var value = count
+        var unit = 0
         while value >= 1024, unit < units.count - 1 {
             value /= 1024
             unit += 1

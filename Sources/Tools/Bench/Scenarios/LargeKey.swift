@@ -34,7 +34,8 @@ struct LargeKey {
     }
 
     static func all(count: Int) -> [LargeKey] {
-        let (half, quarter): (Int, Int) = (count / 2, count / 4)
+        let half: Int = count / 2
+        let quarter: Int = count / 4
         let copies: [Step] = [
             Step(name: "DUMP", action: .dump), Step(name: "RESTORE", action: .restore), send("COPY one other REPLACE", 1),
         ]

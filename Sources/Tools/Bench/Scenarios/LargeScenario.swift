@@ -18,7 +18,8 @@ struct LargeScenario {
             defer { cluster.kill(cluster.nodes) }
             try cluster.wait("the preferred leader") { driver.leader() == 0 }
             let server: Server = try Server(driver.endpoints[0], timeout: 900)
-            var (rows, dump): (Rows, [UInt8]) = ([], [])
+            var rows: Rows = []
+            var dump: [UInt8] = []
             for step in key.steps {
                 let row: Measurement = try measure(cluster) { () throws -> Int in
                     switch step.action {
@@ -51,10 +52,13 @@ struct LargeScenario {
         for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
         var other: LoadSettings = driver.load(try KeySpace(count: 100, prefixes: KeySpace.prefixes("ax")), at: 0)
         // With so many connections a write does not wait for the one before it.
-        (other.clients, other.rate, other.timeout) = (64, 100, 60)
+        other.clients = 64
+        other.rate = 100
+        other.timeout = 60
         let rounds: UInt64 = driver.rounds(of: "shard1")
         Usage.resetPeakMemory(of: cluster.processes.values.map(\.identifier))
-        var (seconds, bytes): (Double, Int) = (0, 0)
+        var seconds: Double = 0
+        var bytes: Int = 0
         let result: LoadResult = try other.run { control in
             try cluster.wait("the other client") { control.completedCount > 0 }
             seconds = try Clock.time { bytes = try command() }

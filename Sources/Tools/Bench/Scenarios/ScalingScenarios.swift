@@ -20,7 +20,9 @@ struct ScalingScenarios {
 
     private func filledLoad(_ cluster: Cluster, keys: Int, shards: Int, valueSize: Int = 256) throws -> LoadSettings {
         var load = cluster.driver.load(try KeySpace(count: keys, prefixes: prefixes(shards)), at: 0)
-        (load.valueSize, load.seconds, load.timeout) = (valueSize, options.seconds, 60)
+        load.valueSize = valueSize
+        load.seconds = options.seconds
+        load.timeout = 60
         try load.filling().run()
         return load
     }
@@ -34,18 +36,23 @@ struct ScalingScenarios {
 
     /// Compares a node with one event loop and with `count` of them. It has a shard for each of those.
     func eventLoops(_ count: Int) throws -> Rows {
-        var (rows, withOneLoop): (Rows, [Mix: Double]) = ([], [:])
+        var rows: Rows = []
+        var withOneLoop: [Mix: Double] = [:]
         for loops in [1, count] {
             var driver = driver(shards: count) { _ in "leader: dc1" }
-            (driver.nodeCount, driver.options) = (1, ["--event-loops", "\(loops)"])
+            driver.nodeCount = 1
+            driver.options = ["--event-loops", "\(loops)"]
             let cluster = try testbed.start(driver)
             var load = try filledLoad(cluster, keys: min(options.keys, 10_000), shards: count)
             for mix in [Mix.set, .get] {
-                (load.mix, load.clients) = (mix, 256)
+                load.mix = mix
+                load.clients = 256
                 func loopTimes() -> [Double] { cluster.processes.values.flatMap { Usage.eventLoops(of: $0.identifier) } }
-                let (cpu, before) = (cluster.usage.cpu, loopTimes())
+                let cpu = cluster.usage.cpu
+                let before = loopTimes()
                 let outcome = try load.run()
-                let (rate, times) = (Double(outcome.completed) * 1e6 / max(1, cluster.usage.cpu - cpu), zip(loopTimes(), before).map(-))
+                let rate = Double(outcome.completed) * 1e6 / max(1, cluster.usage.cpu - cpu)
+                let times = zip(loopTimes(), before).map(-)
                 if loops == 1 { withOneLoop[mix] = rate }
                 let figures = [
                     Figure("throughput", outcome.result.perSecond, .perSecond), Figure("in a second of CPU", rate, .perSecond),
@@ -61,7 +68,8 @@ struct ScalingScenarios {
     /// Each node leads a third of the shards. Only ten of them get writes.
     func idle(shards count: Int) throws -> Rows {
         let driver = driver(shards: count) { "leader: dc\($0 % 3 + 1)" }
-        let (cluster, all) = (try Cluster(driver, in: testbed.directory), (1...count).map { "shard\($0)" })
+        let cluster = try Cluster(driver, in: testbed.directory)
+        let all = (1...count).map { "shard\($0)" }
         // The logs tell the elections, because polling the status of so many shards would keep the nodes busy.
         func elections() -> [[String]] {
             cluster.nodes.map { node in
@@ -71,7 +79,8 @@ struct ScalingScenarios {
             }
         }
         func timeUntilLed(_ name: String, _ shards: [String], after event: () throws -> Void) throws -> Figure {
-            let (earlier, start) = (elections(), Clock.now())
+            let earlier = elections()
+            let start = Clock.now()
             try event()
             try cluster.wait("leaders") {
                 Clock.sleep(0.02)
@@ -81,7 +90,8 @@ struct ScalingScenarios {
         }
         var figures = [try timeUntilLed("first start", all, after: cluster.startAll)]
         Clock.sleep(min(20, options.rest))
-        let (cpu, elected) = (cluster.usage.cpu, elections().joined().count)
+        let cpu = cluster.usage.cpu
+        let elected = elections().joined().count
         Clock.sleep(options.rest)
         let usage = cluster.usage
         figures += [
@@ -106,7 +116,8 @@ struct ScalingScenarios {
         // Keys of different sizes are different keys.
         let loads = try [16, 17].map { driver.load(try KeySpace(count: 5 * shards, size: $0, prefixes: prefixes(shards)), at: 1) }
         func time(_ load: LoadSettings, after event: () throws -> Void) throws -> Double {
-            let (start, fill) = (Clock.now(), load.filling())
+            let start = Clock.now()
+            let fill = load.filling()
             try event()
             _ = try fill.run { control in try cluster.wait("a write to each shard") { control.completedCount >= fill.keys.count } }
             let seconds = Clock.seconds(Clock.now() - start)

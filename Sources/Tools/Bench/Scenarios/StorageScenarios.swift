@@ -25,9 +25,12 @@ struct StorageScenarios {
     /// Runs a full load until `isOver` accepts its number of writes. Returns the largest files meanwhile, and the latency of one more
     /// client that has no pipeline.
     private func phase(_ cluster: Cluster, until isOver: (Int) -> Bool) throws -> Measurement {
-        var (load, largest) = (driver.load(try KeySpace(count: options.keys), at: 0), files(cluster))
+        var load = driver.load(try KeySpace(count: options.keys), at: 0)
+        var largest = files(cluster)
         var probe = load
-        (load.clients, load.pipeline, probe.clients) = (2, 128, 1)
+        load.clients = 2
+        load.pipeline = 128
+        probe.clients = 1
         let written = cluster.usage.written
         var full: LoadOutcome?
         let probed = try probe.run { _ in
@@ -52,7 +55,8 @@ struct StorageScenarios {
     }
 
     func overwrites(_ count: Int) throws -> Rows {
-        let (cluster, start) = (try testbed.start(driver), Clock.now())
+        let cluster = try testbed.start(driver)
+        let start = Clock.now()
         var rows: Rows = try ["first", "second", "last"].map { ("\($0) third", try phase(cluster) { $0 >= count / 3 }) }
         let totals = rows.map { $0.row.figures.prefix(5).map(\.value).reduce(0, +) }
         // Files that have not had half a minute to reach their size may still grow.
@@ -67,14 +71,16 @@ struct StorageScenarios {
         return try [("follower", 2), ("leader", 0)].flatMap { role, node in
             try ["table", "ledger"].flatMap { kind -> Rows in
                 let cluster = try testbed.start(driver)
-                let (before, folder) = (try phase(cluster, seconds: options.seconds), cluster.data(node) + "/shard1/")
+                let before = try phase(cluster, seconds: options.seconds)
+                let folder = cluster.data(node) + "/shard1/"
                 let file = try FileManager.default.contentsOfDirectory(atPath: folder).first {
                     $0.hasPrefix(kind) && $0.hasSuffix(".sqlite")
                 }
-                let (shell, input) = (Process(), Pipe())
-                (shell.executableURL, shell.standardInput, shell.standardOutput) = (
-                    URL(fileURLWithPath: sqlite), input, FileHandle.nullDevice
-                )
+                let shell = Process()
+                let input = Pipe()
+                shell.executableURL = URL(fileURLWithPath: sqlite)
+                shell.standardInput = input
+                shell.standardOutput = FileHandle.nullDevice
                 shell.arguments = ["-bail", "-readonly", folder + (file ?? kind)]
                 try input.fileHandleForWriting.write(contentsOf: Data(".timeout 5000\nBEGIN; SELECT count(*) FROM sqlite_master;\n".utf8))
                 try shell.run()
@@ -105,13 +111,16 @@ struct StorageScenarios {
     /// Runs a checked open loop during `body`. Each `phase` has its own keys.
     private func checkedLoad(phase: Int, during body: () throws -> Void) throws -> LoadOutcome {
         var load = driver.load(try keys(1000, size: 20 + phase))
-        (load.isChecked, load.rate, load.timeout) = (true, options.rate, 15)
+        load.isChecked = true
+        load.rate = options.rate
+        load.timeout = 15
         return try load.run { _ in try body() }
     }
 
     func backup(megabytes: Int) throws -> Rows {
         let cluster = try testbed.start(driver)
-        let (data, out) = (try fill(megabytes: megabytes), cluster.directory + "/backup")
+        let data = try fill(megabytes: megabytes)
+        let out = cluster.directory + "/backup"
         var memory = 0.0
         let result = try checkedLoad(phase: 0) {
             try cluster.run(["backup", "--endpoint", "\(driver.endpoints[2])", "--out", out]) { command in
@@ -153,7 +162,8 @@ struct StorageScenarios {
             return (outcome: outcome, sizes: sizes())
         }
         let rows: Rows = try zip(["before", "during", "after"], phases).map { name, phase in
-            let (result, verdict) = (phase.outcome.result, try phase.outcome.verify(through: [driver.endpoints[2]]))
+            let result = phase.outcome.result
+            let verdict = try phase.outcome.verify(through: [driver.endpoints[2]])
             let figures = [Figure("takes", result.seconds, .seconds)] + result.latencyFigures + phase.sizes + verdict.figures
             return (name, Measurement(figures, errors: result.errors))
         }
@@ -182,7 +192,8 @@ struct StorageScenarios {
 
     /// Runs `decree apply` until it succeeds, and starts the new nodes. Kills each of the first runs together with a node.
     private func apply(_ next: DecreeDriver, to cluster: Cluster, kills: Int) throws {
-        let (file, joining) = (cluster.directory + "/next.yaml", cluster.nodes.count..<next.nodeCount)
+        let file = cluster.directory + "/next.yaml"
+        let joining = cluster.nodes.count..<next.nodeCount
         try next.writeClusterFile(for: 0, to: file)
         cluster.driver = next
         var random = SplitMix64(seed: 1)

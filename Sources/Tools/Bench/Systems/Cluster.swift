@@ -118,7 +118,9 @@ final class Cluster {
     func measure(_ load: () throws -> LoadOutcome) rethrows -> Measurement {
         let before = usage
         let outcome = try load()
-        let (after, result, count) = (usage, outcome.result, Double(max(1, outcome.completed)))
+        let after = usage
+        let result = outcome.result
+        let count = Double(max(1, outcome.completed))
         let costs = [
             Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds),
             Figure("written per operation", (after.written - before.written) / count, .bytes), Figure("memory", after.peakMemory, .bytes),

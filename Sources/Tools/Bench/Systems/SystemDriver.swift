@@ -45,7 +45,9 @@ extension SystemDriver {
     /// A closed loop of writes through one node, or through all that accept writes.
     func load(_ keys: KeySpace, at node: Int? = nil) -> LoadSettings {
         var load = LoadSettings(endpoints: node.map { [endpoints[$0]] } ?? writableEndpoints, keys: keys)
-        (load.peer, load.waitFor, load.warmUp) = (peer, replicaWait?.replicas ?? 0, 0)
+        load.peer = peer
+        load.waitFor = replicaWait?.replicas ?? 0
+        load.warmUp = 0
         load.waitsForSync = replicaWait?.isSynced ?? false
         return load
     }

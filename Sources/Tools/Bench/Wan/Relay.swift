@@ -90,7 +90,8 @@ package final class Relay {
     }
 
     private func run(control: LoadControl) -> Report {
-        let (start, cpu) = (Clock.now(), Clock.threadCPU())
+        let start = Clock.now()
+        let cpu = Clock.threadCPU()
         while !control.isStopping {
             for event in 0..<poller.wait(nanoseconds: waitLength(Clock.now())) {
                 let index = poller.ready(event).index

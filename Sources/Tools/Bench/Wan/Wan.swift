@@ -77,14 +77,19 @@ package struct Wan: ParsableArguments {
             for client in 0..<3 {
                 for kind in Kind.allCases {
                     var load = driver.load(keys, at: client)
-                    (load.mix, load.isReadOnly) = (kind == .write ? .set : .get, kind == .local)
-                    (load.rate, load.warmUp, load.seconds, load.seed) = (rate, 1, seconds, seed &+ UInt64(loads.count))
+                    load.mix = kind == .write ? .set : .get
+                    load.isReadOnly = kind == .local
+                    load.rate = rate
+                    load.warmUp = 1
+                    load.seconds = seconds
+                    load.seed = seed &+ UInt64(loads.count)
                     loads.append((kind, client, shard, load.start()))
                 }
             }
         }
         for (kind, client, shard, load) in loads {
-            let (result, bound) = (try load.result().result, 1000 * bound(kind, client: client, leader: shard))
+            let result = try load.result().result
+            let bound = 1000 * bound(kind, client: client, leader: shard)
             var figures = [
                 Figure("bound", bound, .microseconds), Figure("p50", result.latency(\.p50), .microseconds),
                 Figure("p99", result.latency(\.p99), .microseconds), Figure("operations", result.count),

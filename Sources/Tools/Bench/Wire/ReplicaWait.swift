@@ -7,7 +7,8 @@ struct ReplicaWait {
     /// Nil if there is no replica to wait for.
     init?(replicas: Int, isSynced: Bool) {
         guard replicas > 0 else { return nil }
-        (self.replicas, self.isSynced) = (replicas, isSynced)
+        self.replicas = replicas
+        self.isSynced = isSynced
     }
 
     /// The server waits without a limit, since the client has its own timeout.

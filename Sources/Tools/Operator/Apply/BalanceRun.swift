@@ -18,7 +18,10 @@ package struct BalanceRun {
     private static let secondsBetweenSplits: Int = 3600
 
     package init(path: String, splitting: [String], draining: [String], access: NodeAccess) {
-        (self.path, self.splitting, self.draining, self.access) = (path, splitting, draining, access)
+        self.path = path
+        self.splitting = splitting
+        self.draining = draining
+        self.access = access
     }
 
     package mutating func advise() throws(ExitFailure) {
@@ -111,9 +114,8 @@ package struct BalanceRun {
         let halves: (lower: String, upper: String) = shard.keys.halves(at: middle)
         let new: String = (2...rows.values.count).map { "\(name.prefix(59))-\($0)" }.first { rows.values["shards/\($0)"] == nil } ?? name
         let fields: [String] = rows.fields(ofShard: name).filter { !$0.hasPrefix("keys:") }
-        let (lower, upper): ([String], [String]) = (
-            ["keys: '\(halves.lower)'"] + fields, ["keys: '\(halves.upper)'", "from: \(name)"] + fields.filter { !$0.hasPrefix("from:") }
-        )
+        let lower: [String] = ["keys: '\(halves.lower)'"] + fields
+        let upper: [String] = ["keys: '\(halves.upper)'", "from: \(name)"] + fields.filter { !$0.hasPrefix("from:") }
         for (shard, fields) in [(name, lower), (new, upper)] {
             let value: String = "{ \(fields.joined(separator: ", ")) }"
             printNow("  \(shard): \(value)")

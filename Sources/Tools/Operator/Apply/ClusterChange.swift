@@ -186,7 +186,8 @@ package struct ClusterChange {
 
     /// The other nodes stop talking to a removed node, so the map's replica has to move away first.
     private mutating func moveMapFromRemovedNodes() throws(ExitFailure) {
-        let (map, removed) = (map, removed)
+        let map = map
+        let removed = removed
         guard !removed.isEmpty else { return }
         try map.wait {
             let status = ClusterStatus.gather(map.running, access).withMap

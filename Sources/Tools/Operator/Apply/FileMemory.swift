@@ -42,7 +42,8 @@ package enum FileMemory {
         var loads: [NodeID: Int] = Dictionary(hosts.joined().map { ($0, 1) }, uniquingKeysWith: +)
         let datacenters: [NodeID: String] = Dictionary(cluster.nodes.map { ($0.id, $0.datacenter) }) { $1 }
         func mayMove(_ ordinal: Int, from: NodeID, to: NodeID) -> Bool {
-            let (shard, own): (ShardDescription, [NodeID]) = (cluster.shards[ordinal], hosts[ordinal])
+            let shard: ShardDescription = cluster.shards[ordinal]
+            let own: [NodeID] = hosts[ordinal]
             guard own.contains(from), !own.contains(to), movable.contains(shard.name), from != shard.preferredLeader,
                 !shard.witnesses.contains(from)
             else { return false }

@@ -32,7 +32,10 @@ package struct KeyMove: Hashable, Sendable {
         let own: StatusDocument.KeyMove? = moves.first { $0.shard == receiver && $0.isMerge ?? false == isMerge }
         guard own?.stage != StatusDocument.KeyMove.finished else { return nil }
         isReported = own != nil
-        (self.receiver, self.source, self.isMerge, self.keys) = (receiver, source, isMerge, keys.text)
+        self.receiver = receiver
+        self.source = source
+        self.isMerge = isMerge
+        self.keys = keys.text
     }
 
     /// The shard whose line in the cluster file asks for the move.

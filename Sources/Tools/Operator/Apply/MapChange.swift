@@ -70,7 +70,8 @@ struct MapChange {
         for key in next.rows.keys(changedSince: former.rows) where key != "settings/placed" {
             lines += [former.rows.values[key].map { "- \(key): \($0)" }, next.rows.values[key].map { "+ \(key): \($0)" }].compactMap(\.self)
         }
-        let (live, restarted) = (names(.live).joined(separator: ", "), names(.restart).joined(separator: ", "))
+        let live = names(.live).joined(separator: ", ")
+        let restarted = names(.restart).joined(separator: ", ")
         if !live.isEmpty { lines.append("\(live): will take up \(path) while their clients stay connected") }
         if !restarted.isEmpty {
             lines.append("\(restarted): will start again for new settings, one after the other; their clients have to reconnect")
@@ -112,7 +113,8 @@ struct MapChange {
     func finish() throws(ExitFailure) {
         guard next.change != nil else { return }
         _ = try Self.askMap(["FINISH", "\(next.epoch)"], access, seconds: waitSeconds, status: status)
-        let (status, json) = (status(), JSONText.of(ClusterMap(epoch: next.epoch, rows: next.rows)))
+        let status = status()
+        let json = JSONText.of(ClusterMap(epoch: next.epoch, rows: next.rows))
         for node in status.nodes { _ = try sendTake(node.name, [json], status) }
     }
 

@@ -38,8 +38,11 @@ package struct ReplicaMove: Hashable, Sendable {
         let witnesses = shard.witnesses.compactMap { cluster.node($0)?.name }
         wantedWitnesses = witnesses
         guard let leader = status.leader(of: name), let view = status.replica(of: name, on: leader) else {
-            (next, presentWitnesses) = (wanted, [])
-            (present, byteCount, steps) = ([], 0, [.wait("it has no leader at the moment")])
+            next = wanted
+            presentWitnesses = []
+            present = []
+            byteCount = 0
+            steps = [.wait("it has no leader at the moment")]
             return
         }
         let members = view.members ?? []

@@ -158,7 +158,8 @@ package struct ShardChanges {
         func refusal(_ node: String, _ arguments: [String], seconds: Int = Self.timeoutSeconds) -> String? {
             if case .failure(let error) = ask(node, arguments, seconds) { "\(node): \(error)" } else { nil }
         }
-        var (line, obstacle) = ("", String?.none)
+        var line = ""
+        var obstacle = String?.none
         for step in move.steps {
             switch step {
             case .addReplica(let node):

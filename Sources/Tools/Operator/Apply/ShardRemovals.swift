@@ -13,7 +13,8 @@ package struct ShardRemovals {
     private let earlier: [ShardDescription]
 
     package init(from running: ClusterDescription, isOfFile: Bool = false, to next: ClusterDescription) {
-        (self.running, self.isOfFile) = (running, isOfFile)
+        self.running = running
+        self.isOfFile = isOfFile
         earlier = running.removedShards.filter { !$0.isCalledOff }
         shards = next.removedShards.filter { shard in !running.removedShards.contains { $0.id == shard.id } }
     }

@@ -9,7 +9,10 @@ package struct LoggedCommit: Hashable, Sendable {
     package let prepares: [PreparedSlot]
 
     package init(_ id: TransactionID, in shard: String, at slot: UInt64, prepares: [PreparedSlot]) {
-        (self.id, self.shard, self.slot, self.prepares) = (id, shard, slot, prepares)
+        self.id = id
+        self.shard = shard
+        self.slot = slot
+        self.prepares = prepares
     }
 }
 

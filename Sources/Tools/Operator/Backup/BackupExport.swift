@@ -17,7 +17,8 @@ package struct BackupExport {
 
     package init(backup: String, out: String, dialect: RDBDialect, includesLibraries: Bool) throws(ExitFailure) {
         self.includesLibraries = includesLibraries
-        (self.out, self.dialect) = (out, dialect)
+        self.out = out
+        self.dialect = dialect
         guard !FileManager.default.fileExists(atPath: out) else { throw .configuration("\(out) is there already: name a new file") }
         var isDirectory: ObjCBool = false
         guard FileManager.default.fileExists(atPath: backup, isDirectory: &isDirectory) else {
@@ -41,7 +42,9 @@ package struct BackupExport {
     package func run() throws {
         let file: OutputFile = try OutputFile(out)
         var writer: RDBFileWriter = RDBFileWriter(dialect)
-        var (keyCount, libraries, progress): (Int, Set<Bytes>, PeriodicLine) = (0, [], PeriodicLine())
+        var keyCount: Int = 0
+        var libraries: Set<Bytes> = []
+        var progress: PeriodicLine = PeriodicLine()
         do {
             for path in paths {
                 let table: BackupRows = try BackupRows(path: path, scratchPath: out + ".sqlite.part")

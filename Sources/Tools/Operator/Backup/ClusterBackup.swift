@@ -24,7 +24,8 @@ package struct ClusterBackup {
 
     package func run() throws {
         let status: ClusterStatus = try source.status()
-        let (shardCount, began): (Int, UInt64) = (status.newestShards.count, source.wallMilliseconds)
+        let shardCount: Int = status.newestShards.count
+        let began: UInt64 = source.wallMilliseconds
         guard !FileManager.default.fileExists(atPath: out) else {
             throw ExitFailure.configuration("\(out) is there already: a backup is never written over anything; name another place")
         }

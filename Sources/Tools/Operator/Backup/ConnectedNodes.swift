@@ -64,7 +64,8 @@ final class ConnectedNodes: BackupSource {
                 if let former = try? gather(from: node), confirmed[node]?.fits(ClusterIdentity(former)) == true { found = (node, former) }
             }
             guard let found else { throw error }
-            (access, status) = (access.at(found.node), found.status)
+            access = access.at(found.node)
+            status = found.status
         }
         try status.withMap.requireOneHistory()
         identity = ClusterIdentity(status)
@@ -97,7 +98,8 @@ final class ConnectedNodes: BackupSource {
         if let time = silentAt[node], milliseconds < time + Self.silenceMilliseconds {
             return .failure(QueryError("it has not answered a moment ago"))
         }
-        let (kept, began): (NodeClient?, Int64) = (idle[node]?.popLast(), milliseconds)
+        let kept: NodeClient? = idle[node]?.popLast()
+        let began: Int64 = milliseconds
         do {
             let client: NodeClient = try kept ?? NodeClient(Address(client: node), access, replyBytesMax: Self.replyBytesMax)
             if kept == nil {

@@ -163,7 +163,8 @@ package final class ContinuousBackup {
             if case .broken(let reason) = first { throw ExitFailure.unavailable(reason) }
             try advance()
             guard first != .current else {
-                (current, progress) = (next, .current)
+                current = next
+                progress = .current
                 return printNow("\(directory) reaches every instant from \(TimeText.of(next.manifest.since)) on")
             }
             source.pause()

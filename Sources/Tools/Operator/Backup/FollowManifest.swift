@@ -42,7 +42,9 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     static func tablePath(of shard: String, in directory: String) -> String { "\(directory)/\(shard).sqlite" }
 
     func log(of shard: Shard, in directory: String, _ medium: StorageMedium) -> BackupLog {
-        let (prefix, start, end): (String, Slot, Slot) = ("\(directory)/\(shard.name)", Slot(shard.slot), Slot(shard.end))
+        let prefix: String = "\(directory)/\(shard.name)"
+        let start: Slot = Slot(shard.slot)
+        let end: Slot = Slot(shard.end)
         guard roundBytes == nil else { return BackupLog(segments: prefix, after: start, through: end, medium: medium) }
         return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, medium: medium)
     }

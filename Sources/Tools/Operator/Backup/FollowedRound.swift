@@ -15,7 +15,8 @@ struct FollowedRound: Codable {
     init(from former: FollowManifest?, to manifest: FollowManifest) {
         let before: [String: UInt64] = former?.ends ?? [:]
         ends = manifest.ends.filter { before[$0.key] != $0.value }
-        (until, usersVersion) = (manifest.until, manifest.usersVersion)
+        until = manifest.until
+        usersVersion = manifest.usersVersion
     }
 
     /// Returns the offset of the next line.
@@ -32,7 +33,8 @@ struct FollowedRound: Codable {
     static func read(in directory: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, while body: (FollowedRound) -> Bool)
         throws(StorageError)
     {
-        let (path, decoder): (String, JSONDecoder) = ("\(directory)/\(name)", JSONDecoder())
+        let path: String = "\(directory)/\(name)"
+        let decoder: JSONDecoder = JSONDecoder()
         guard let size = try fileSystem.byteCount(of: path), size > 0 else { return }
         for line in try fileSystem.read(path, at: 0, count: Int(min(size, byteCount))).split(separator: UInt8(ascii: "\n")) {
             guard let round = try? decoder.decode(FollowedRound.self, from: Data(line)), body(round) else { return }

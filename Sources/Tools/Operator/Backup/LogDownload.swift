@@ -20,7 +20,10 @@ final class LogDownload {
     private var reasons: [String: String] = [:]
 
     init(_ shard: String, into log: BackupLog, from nodes: [String], _ source: any BackupSource) {
-        (self.shard, self.log, self.nodes, self.source) = (shard, log, nodes, source)
+        self.shard = shard
+        self.log = log
+        self.nodes = nodes
+        self.source = source
     }
 
     /// The first node stays the first, if it is among them.

@@ -43,7 +43,11 @@ package final class LogFollower {
     ) {
         self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text, roundBytes: 0)
         written = manifest
-        (self.directory, self.source, self.status, self.medium, self.describe) = (directory, source, status, medium, describe)
+        self.directory = directory
+        self.source = source
+        self.status = status
+        self.medium = medium
+        self.describe = describe
         for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
     }
 
@@ -68,7 +72,8 @@ package final class LogFollower {
             let snapshot: SnapshotDownload = try SnapshotDownload.copy(
                 name, of: status, askingFirst: endpoint, to: path, source, medium.fileSystem,
                 began: {
-                    (shard.slot, shard.end) = ($0.slot.rawValue, $0.slot.rawValue)
+                    shard.slot = $0.slot.rawValue
+                    shard.end = $0.slot.rawValue
                     follow(shard, at: $0.node)
                 }, meanwhile: keepUp)
             try medium.fileSystem.sync(path)
@@ -162,7 +167,8 @@ package final class LogFollower {
     /// Nodes with older files choose other entries for the same slots. Nil if new entries can't count until that is known.
     private func hasLostEnd(of shard: FollowManifest.Shard) throws -> Bool? {
         if status.hasLost(slot: shard.end, of: shard.name) { return true }
-        let (end, connectionCount): (Slot, Int) = (Slot(shard.end), source.connectionCount)
+        let end: Slot = Slot(shard.end)
+        let connectionCount: Int = source.connectionCount
         guard shard.end > 0, comparedAt[shard.name] != connectionCount, status.shardNames.contains(shard.name),
             let download = logs[shard.name]
         else { return false }

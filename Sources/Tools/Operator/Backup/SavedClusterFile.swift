@@ -29,9 +29,8 @@ package enum SavedClusterFile {
     package static func text(of file: ParsedFile) -> String {
         var text: String = file.rows.text
         if let tls = file.cluster.encryption {
-            let (plain, clients): (String, String) = (
-                tls.acceptsPlain ? "accept" : "refuse", tls.clientsNeedCertificates ? "certified" : "anybody"
-            )
+            let plain: String = tls.acceptsPlain ? "accept" : "refuse"
+            let clients: String = tls.clientsNeedCertificates ? "certified" : "anybody"
             text += "tls: { certificates: \(JSONText.of(tls.folder)), plain: \(plain), clients: \(clients) }\n"
         }
         switch file.cluster.users {

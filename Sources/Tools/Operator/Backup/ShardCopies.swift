@@ -34,7 +34,11 @@ package final class ShardCopies {
         _ source: any BackupSource, _ status: ClusterStatus, endpoint: String, medium: StorageMedium,
         path: @escaping (_ shard: String) -> String
     ) {
-        (self.source, self.status, self.endpoint, self.medium, self.path) = (source, status, endpoint, medium, path)
+        self.source = source
+        self.status = status
+        self.endpoint = endpoint
+        self.medium = medium
+        self.path = path
         keptUpAt = source.milliseconds
     }
 
@@ -140,7 +144,8 @@ package final class ShardCopies {
         let added: [String: [SlottedEntry]] = try rollForward.run()
         for (index, name) in copies.map(\.shard.name).enumerated() {
             guard let cut = rollForward.cut.slots[name] else { continue }
-            (copies[index].cut, copies[index].added) = (Slot(cut), added[name] ?? [])
+            copies[index].cut = Slot(cut)
+            copies[index].added = added[name] ?? []
             source.report("\(name): with its log up to slot \(cut)")
         }
     }

@@ -31,8 +31,12 @@ struct SnapshotDownload {
             throw ExitFailure.unavailable("its table is behind: it ends at slot \(slot), and \(chosen) are chosen")
         }
         guard slot > 0 else { throw ExitFailure.unavailable("nothing has been chosen yet") }
-        (self.slot, self.byteCount, self.hash) = (Slot(UInt64(slot)), UInt64(byteCount), hash)
-        (self.shard, self.node, self.source) = (shard, node, source)
+        self.slot = Slot(UInt64(slot))
+        self.byteCount = UInt64(byteCount)
+        self.hash = hash
+        self.shard = shard
+        self.node = node
+        self.source = source
     }
 
     /// Copies a snapshot from the first node that gives one, beginning with `endpoint`. It calls `began` before each copy.
@@ -59,7 +63,8 @@ struct SnapshotDownload {
 
     /// It calls `meanwhile` after each piece too.
     private func copy(to path: String, _ fileSystem: any StorageFileSystem, meanwhile: () throws -> Void) throws {
-        var (checksum, offset): (ChecksumStream, UInt64) = (ChecksumStream(), 0)
+        var checksum: ChecksumStream = ChecksumStream()
+        var offset: UInt64 = 0
         try fileSystem.delete(path)
         while offset < byteCount {
             let words: [String] = ["SNAPSHOT", "READ", shard, String(slot.rawValue), String(offset)]

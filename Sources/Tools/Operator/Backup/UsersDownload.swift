@@ -19,7 +19,10 @@ struct UsersDownload {
     /// A replica's table may be a moment behind its status.
     private static let attemptsMax: Int = 5
 
-    init(_ source: any BackupSource, scratchPath: String) { (self.source, self.scratchPath) = (source, scratchPath) }
+    init(_ source: any BackupSource, scratchPath: String) {
+        self.source = source
+        self.scratchPath = scratchPath
+    }
 
     /// Gets all changes that were acknowledged before `status`. Does nothing if the cluster has no map yet.
     mutating func catchUp(with status: ClusterStatus) throws {
@@ -56,6 +59,7 @@ struct UsersDownload {
             Self.map, of: status, askingFirst: "", to: scratchPath, source, fileSystem, began: { _ in }, meanwhile: {})
         var found: SavedUsers = users ?? SavedUsers()
         try found.take(table: scratchPath)
-        (users, slot) = (found, snapshot.slot)
+        users = found
+        slot = snapshot.slot
     }
 }

@@ -11,7 +11,8 @@ package struct ClientCertificate: Hashable, Sendable {
     package init(path: String, keyPath: String?) throws(ExitFailure) {
         let beside = (path as NSString).deletingPathExtension + ".key"
         let keyFile = keyPath ?? (FileManager.default.fileExists(atPath: beside) ? beside : path)
-        let (certificateBytes, keyBytes) = (try Self.read(path), try Self.read(keyFile))
+        let certificateBytes = try Self.read(path)
+        let keyBytes = try Self.read(keyFile)
         guard let chain = try? NIOSSLCertificate.fromPEMBytes(certificateBytes), !chain.isEmpty else {
             throw .configuration("\(path) has no certificate in PEM form: decree certificates --client NAME makes one")
         }

@@ -47,7 +47,8 @@ package struct CertificateFolder {
     }
 
     private func authority(_ cluster: String) throws -> CertificateMaker {
-        let (certificatePath, keyPath) = ("\(path)/authority.pem", "\(path)/authority.key")
+        let certificatePath = "\(path)/authority.pem"
+        let keyPath = "\(path)/authority.key"
         guard FileManager.default.fileExists(atPath: certificatePath) else {
             let maker = try CertificateMaker(cluster: cluster, now: Date())
             try write(try maker.authority(), "authority")

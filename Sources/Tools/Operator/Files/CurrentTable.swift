@@ -15,12 +15,14 @@ struct CurrentTable {
         try replica.forEachPage(after: last) { entries in
             for row in entries { if case .command = row.entry.content { last = max(last, row.slot) } }
         }
-        (self.replica, goal) = (replica, last)
+        self.replica = replica
+        goal = last
     }
 
     /// Waits until `deadline` for the node to write its table. If it has not, the log is applied to a copy at `scratchPath`.
     func path(by deadline: ContinuousClock.Instant, scratchPath: String) throws -> String {
-        var (path, progress): (String, TableProgress) = (replica.tablePath, try TableProgress(path: replica.tablePath))
+        var path: String = replica.tablePath
+        var progress: TableProgress = try TableProgress(path: replica.tablePath)
         while progress.appliedUpTo < goal || progress.undecided ?? goal.next <= goal, ContinuousClock.now < deadline {
             usleep(20_000)
             progress = try TableProgress(path: path)

@@ -16,7 +16,8 @@ struct LoggedWrites {
     /// The log counts up to `end`.
     static func add(of replica: StoredReplica, through end: Slot, to file: WritesFile) throws(StorageError) {
         var writes: LoggedWrites = LoggedWrites(names: try replica.nodeNames())
-        var (next, missing): (Slot?, Slot?) = (nil, nil)
+        var next: Slot? = nil
+        var missing: Slot? = nil
         try replica.forEachPage { (entries) throws(StorageError) in
             let chosen: [SlottedEntry] = entries.filter { $0.slot <= end }
             for row in chosen {

@@ -154,7 +154,8 @@ package struct SQLShell {
         defer { for argument in arguments { free(argument) } }
         let variables: [UnsafeMutablePointer<CChar>?] = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
         defer { for variable in variables { free(variable) } }
-        var (process, status): (pid_t, Int32) = (0, 0)
+        var process: pid_t = 0
+        var status: Int32 = 0
         let code: Int32 = posix_spawnp(&process, words[0], nil, nil, arguments, variables)
         guard code == 0 else {
             throw .unavailable("can't run sqlite3: \(String(cString: strerror(code))); install the package of that name")

@@ -14,12 +14,14 @@ struct ChangeFollower {
     private var commands: CommandReader
     private var progress: PeriodicLine = PeriodicLine()
     private var changeCount: Int = 0
-    /// Without deletions, which go on in a source without clients, as its keys expire.
+    /// Counts no deletions, which go on in a source without clients, as its keys expire.
     private var writeCount: Int = 0
     private var slotCheckAt: ContinuousClock.Instant = .now
 
     init(_ reader: ImportReader, _ writer: ImportWriter, _ spool: ChangeSpool) {
-        (self.reader, self.writer, self.spool) = (reader, writer, spool)
+        self.reader = reader
+        self.writer = writer
+        self.spool = spool
         commands = CommandReader(
             name: "the source's stream", at: writer.state.done.offset, database: writer.state.database, read: spool.bytes)
     }
@@ -28,7 +30,8 @@ struct ChangeFollower {
     mutating func follow(_ link: ReplicaLink, isCutOverWanted: () -> Bool) throws {
         var quietRounds: Int = 0
         while true {
-            let (count, start): (Int, ContinuousClock.Instant) = (writeCount, .now)
+            let count: Int = writeCount
+            let start: ContinuousClock.Instant = .now
             let isWanted: Bool = isCutOverWanted()
             try follow(link) { _ in start.duration(to: .now) > .milliseconds(isWanted ? 1000 : 100) }
             guard isWanted else { continue }
@@ -45,7 +48,10 @@ struct ChangeFollower {
 
     /// In the stream, a key that leaves for another primary looks like any deleted key.
     private func checkSlots(_ current: SlotShare?, of server: SourceServer) throws {
-        if let current, !current.isMigrating, current.slots == writer.state.share?.slots { return writer.state.share = current }
+        if let current, !current.isMigrating, current.slots == writer.state.share?.slots {
+            writer.state.share = current
+            return
+        }
         writer.state.hasMovedSlots = true
         try writer.save()
         throw SlotShare.moved(at: server.address.description)
@@ -78,7 +84,9 @@ struct ChangeFollower {
                 writer.state.replication = status.replication
                 return status.trouble
             }
-            let (lag, count, behind): (Duration, Int, Int) = (spool.age(of: offset), changeCount, spool.end - offset)
+            let lag: Duration = spool.age(of: offset)
+            let count: Int = changeCount
+            let behind: Int = spool.end - offset
             progress.print(
                 trouble.map { "has lost the source, and tries again: \($0)" }
                     ?? "follows: \(count) changes written, \(PeriodicLine.size(behind)) behind, lag \(PeriodicLine.time(lag))")
@@ -91,7 +99,7 @@ struct ChangeFollower {
 
     /// Returns whether more may be there.
     private mutating func takeSome() throws -> Bool {
-        let limit: Int = commands.offset + 1 << 20
+        let limit: Int = commands.offset + (1 << 20)
         while commands.offset < limit, let ready = try commands.next() {
             for command in ready {
                 let requests: [ImportRequest] = try reader.requests(for: command, part: Self.part) ?? []

@@ -74,7 +74,8 @@ struct ChangeRequests {
 
     /// Only what concerns the TTL stays.
     private func setOptions(_ words: ArraySlice<Bytes>, isOfField: Bool = false) throws -> [Bytes] {
-        var (rest, options): (ArraySlice<Bytes>, [Bytes]) = (words, [])
+        var rest: ArraySlice<Bytes> = words
+        var options: [Bytes] = []
         while let word = rest.popFirst() {
             switch word.uppercasedText {
             case "NX", "XX", "FNX", "FXX", "GET": break
@@ -110,7 +111,8 @@ struct ChangeRequests {
 
     /// Redis has made the trimming exact, and leaves its `LIMIT` without an effect. `KEEPREF` is the default, and `IDMP` has been decided.
     private func withoutStreamOptions(_ words: [Bytes]) throws -> [Bytes] {
-        var (kept, rest): ([Bytes], ArraySlice<Bytes>) = (Array(words[..<2]), words[2...])
+        var kept: [Bytes] = Array(words[..<2])
+        var rest: ArraySlice<Bytes> = words[2...]
         while let option = rest.first?.uppercasedText {
             if option == "ACKED" || option == "DELREF" { throw RequestError("Decree lacks the option \(option)") }
             let isExact: Bool = kept.last(where: { $0 == Bytes(word: "~") }) == nil

@@ -35,7 +35,8 @@ final class ChangeSpool: Sendable {
         if let last = starts.last { end = last + (try SourceFile(Self.path(last, in: folder)).byteCount) }
         if starts.first.map({ $0 > offset }) ?? true || end < offset {
             for start in starts { unlink(Self.path(start, in: folder)) }
-            (starts, end) = ([offset], offset)
+            starts = [offset]
+            end = offset
         }
         self.folder = folder
         files = Mutex(Files(starts: starts, descriptor: try Self.opened(starts[starts.count - 1], in: folder), end: end))

@@ -32,7 +32,9 @@ package final class ClusterImport {
     private var refusedCount: Int = 0
 
     package init(from source: Source, into access: NodeAccess, folder: String, waitSeconds: Int, _ options: Options) throws(ExitFailure) {
-        (self.source, folderPath, self.options) = (source, folder, options)
+        self.source = source
+        folderPath = folder
+        self.options = options
         target = try ImportTarget(access, waitSeconds: waitSeconds)
     }
 

@@ -27,7 +27,8 @@ struct CommandReader {
     init(name: String, at offset: Int, database: Int64 = 0, read: @escaping (Int) throws -> Bytes) {
         (self.name, self.offset, self.database, self.read, scanned) = (name, offset, database, read, (offset, database))
         var limits: RequestScanner.Limits = RequestScanner.Limits()
-        (limits.requestBytesMax, limits.argumentsMax) = (1 << 30, 1 << 30)
+        limits.requestBytesMax = 1 << 30
+        limits.argumentsMax = 1 << 30
         scanner = RequestScanner(limits: limits)
     }
 
@@ -68,7 +69,10 @@ struct CommandReader {
             }
             let more: Bytes = try read(scanned.offset + buffer.count - start)
             guard !more.isEmpty else { return nil }
-            if start > 0 { (buffer, start) = (Bytes(buffer[start...]), 0) }
+            if start > 0 {
+                buffer = Bytes(buffer[start...])
+                start = 0
+            }
             buffer += more
         }
     }

@@ -31,7 +31,10 @@ final class ImportComparison {
     /// How many of the source's keys each database of the cluster has, without those that may expire before they are counted.
     private var foundCounts: [UInt64: Int64] = [:]
 
-    init(_ target: ImportTarget, allowsOtherKeys: Bool) { (self.target, self.allowsOtherKeys) = (target, allowsOtherKeys) }
+    init(_ target: ImportTarget, allowsOtherKeys: Bool) {
+        self.target = target
+        self.allowsOtherKeys = allowsOtherKeys
+    }
 
     func run(_ files: [SourceFile]) throws -> Bool {
         let file: SourceFile = files[0]
@@ -105,7 +108,8 @@ final class ImportComparison {
             guard let text = difference.take(), asked.key.expiresAt ?? .max > ValueComparison.now else { continue }
             report(ImportRequest.subject(key: asked.key.name, in: asked.key.database), text)
         }
-        (batch, batchByteCount) = ([], 0)
+        batch = []
+        batchByteCount = 0
     }
 
     private func compare(_ libraries: Set<Bytes>) throws {

@@ -77,7 +77,8 @@ struct ImportReader {
                 where survey.refused.contains(offset) || (part, offset) < (writer.state.done.part, writer.state.done.offset):
                     _ = try reader.readValue(of: key) { _ in }
                 case .key(let key):
-                    let (database, start): (Database, RDBFileReader) = (try ImportLimits.database(key.database), reader)
+                    let database: Database = try ImportLimits.database(key.database)
+                    let start: RDBFileReader = reader
                     let requests: ValueRequests = ValueRequests(key: key.name, expiresAt: key.expiresAt, times: times) {
                         try writer.add(ImportRequest(position: position, database: database, words: $0, key: key.name))
                         position.index += 1

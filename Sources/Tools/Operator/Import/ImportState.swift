@@ -46,7 +46,8 @@ struct ImportState: Codable, Hashable {
         let markers: [Bytes]
 
         func shard(of key: Key) -> Int {
-            var (low, high): (Int, Int) = (0, lowerBounds.count)
+            var low: Int = 0
+            var high: Int = lowerBounds.count
             while high - low > 1 {
                 if case let middle = (low + high) / 2, key.precedes(lowerBounds[middle]) { high = middle } else { low = (low + high) / 2 }
             }

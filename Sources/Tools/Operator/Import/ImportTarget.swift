@@ -21,7 +21,8 @@ final class ImportTarget {
     private var failureCount: Int = 0
 
     init(_ access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
-        (self.access, self.waitSeconds) = (access, waitSeconds)
+        self.access = access
+        self.waitSeconds = waitSeconds
         do { address = try Address(text: access.endpoint) } catch { throw .usage("--endpoint: \(error)") }
         do {
             let client: NodeClient = try NodeClient(address, access)
@@ -115,7 +116,8 @@ final class ImportTarget {
                 guard since.duration(to: .now) < .seconds(waitSeconds) else {
                     throw ExitFailure.unavailable("the cluster has failed for \(waitSeconds) s: \(error). Run the command again to go on")
                 }
-                (firstFailure, clients) = (since, [])
+                firstFailure = since
+                clients = []
                 let addresses: [Address] = ((try? Address(text: access.endpoint)).map { [$0] } ?? []) + cluster.nodes.map(\.client)
                 failureCount += 1
                 address = addresses[failureCount % addresses.count]

@@ -42,7 +42,11 @@ final class ImportWriter {
     )
         throws
     {
-        (self.state, self.folder, self.target, self.times, self.refuse) = (state, folder, target, times, refuse)
+        self.state = state
+        self.folder = folder
+        self.target = target
+        self.times = times
+        self.refuse = refuse
         saved = (state, .now)
         try folder.save(state)
         guard state.phase == .writing else { return }
@@ -80,13 +84,17 @@ final class ImportWriter {
         if state.band == nil, let range = state.heldRange { return times.band = range }
         let claims: ImportClaims = try ImportClaims(target, key: state.claimsKey)
         times.band = try claims.claim(for: state)
-        (state.claimsKey, state.band) = (claims.key, times.band)
+        state.claimsKey = claims.key
+        state.band = times.band
         try save()
     }
 
     /// All requests before this position have been added, and none is waiting.
     func reached(_ position: ImportPosition, database: Int64) throws {
-        if state.done < position { (state.done, state.database) = (position, database) }
+        if state.done < position {
+            state.done = position
+            state.database = database
+        }
         if saved.time.duration(to: .now) > .seconds(1) { try save() }
     }
 
@@ -220,7 +228,8 @@ final class ImportWriter {
             state.layouts.append(ImportState.Layout(lowerBounds: shards.map(\.keys.lower), markers: markers))
         }
         for request in requests { state.databases.insert(request.database.number) }
-        (state.holdsKeys, state.holdsFields) = (state.holdsKeys || times.hasHeldKeys, state.holdsFields || times.hasHeldFields)
+        state.holdsKeys = state.holdsKeys || times.hasHeldKeys
+        state.holdsFields = state.holdsFields || times.hasHeldFields
         if times.hasLateFields { state.hasLateFields = true }
         if state != before { try save() }
     }

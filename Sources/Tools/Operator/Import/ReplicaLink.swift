@@ -19,7 +19,8 @@ final class ReplicaLink: Sendable {
     let status: Mutex<Status>
     /// `stream` is the connection that has brought the snapshot.
     init(_ server: SourceServer, _ replication: ImportState.Replication, spool: ChangeSpool, stream: ReplicationStream?) {
-        (self.server, self.spool) = (server, spool)
+        self.server = server
+        self.spool = spool
         status = Mutex(Status(replication: replication))
         Thread.detachNewThread { [self] in run(stream) }
     }

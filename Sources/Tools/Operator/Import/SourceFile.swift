@@ -26,7 +26,9 @@ final class SourceFile: RDBSource {
             close(descriptor)
             throw .usage("\(path) is no regular file: an import reads its source twice, so save it as a file first")
         }
-        (self.name, self.descriptor, byteCount) = (name ?? path, descriptor, Int(status.st_size))
+        self.name = name ?? path
+        self.descriptor = descriptor
+        byteCount = Int(status.st_size)
         identity = "\(status.st_size) bytes of \(status.st_mtim.tv_sec).\(status.st_mtim.tv_nsec)"
     }
 

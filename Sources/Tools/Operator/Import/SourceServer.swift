@@ -165,7 +165,8 @@ final class ReplicationStream: Sendable {
 
     /// Skips empty lines.
     fileprivate func line() throws(QueryError) -> String {
-        var (line, rest): (Bytes, ArraySlice<UInt8>) = ([], [])
+        var line: Bytes = []
+        var rest: ArraySlice<UInt8> = []
         defer { pending.withLock { $0 = Bytes(rest) } }
         while line.count < 1024 {
             if rest.isEmpty { rest = try bytes()[...] }
@@ -179,7 +180,8 @@ final class ReplicationStream: Sendable {
     fileprivate func readSnapshot(_ take: (Bytes) throws -> Void) throws {
         let header: String = try line()
         if header.hasPrefix("$EOF:") {
-            var (mark, held): (Bytes, Bytes) = (Bytes(header.utf8.dropFirst(5)), [])
+            let mark: Bytes = Bytes(header.utf8.dropFirst(5))
+            var held: Bytes = []
             repeat {
                 held += try bytes()
                 try take(Bytes(held.dropLast(mark.count)))

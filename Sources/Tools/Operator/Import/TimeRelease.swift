@@ -75,7 +75,8 @@ struct TimeRelease {
     private func mayHoldFields(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
         let options: [Bytes] = ["0", "COUNT", "200", "NOVALUES"].map(Bytes.init(word:))
         let pages: [Reply] = try target.ask(keys.map { [Bytes(word: "HSCAN"), $0] + options }, in: database)
-        var (large, questions): ([Bytes], [[Bytes]]) = ([], [])
+        var large: [Bytes] = []
+        var questions: [[Bytes]] = []
         for (key, page) in zip(keys, pages) {
             let fields: [Bytes] = page.items.last?.items.compactMap(\.bulk) ?? []
             if page.items.first?.bulk != Bytes(word: 0) {
@@ -97,7 +98,8 @@ struct TimeRelease {
     }
 
     private static func batches(of keys: [(Bytes, Reply)]) -> [[Bytes]] {
-        var (batches, byteCount): ([[Bytes]], Int64) = ([], 0)
+        var batches: [[Bytes]] = []
+        var byteCount: Int64 = 0
         for (key, length) in keys {
             if batches.last.map({ $0.count >= keysOfScript || byteCount >= bytesOfScript }) ?? true {
                 batches.append([])

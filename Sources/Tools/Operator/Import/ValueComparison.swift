@@ -21,7 +21,10 @@ struct ValueComparison {
     private var fieldTimes: [Int64] = []
     private var lastEntry: StreamID?
 
-    init(key: Bytes, toleranceMilliseconds: Int64) { (self.key, self.toleranceMilliseconds) = (key, toleranceMilliseconds) }
+    init(key: Bytes, toleranceMilliseconds: Int64) {
+        self.key = key
+        self.toleranceMilliseconds = toleranceMilliseconds
+    }
 
     static var now: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 
@@ -143,7 +146,8 @@ struct ValueComparison {
     /// Its reply also says whether the key exists.
     func expiryQuestion(_ expiresAt: Int64?) -> Question {
         question("PEXPIRETIME") { [self] reply in
-            let (now, isMissing): (Int64, Bool) = (Self.now, reply == .integer(-2))
+            let now: Int64 = Self.now
+            let isMissing: Bool = reply == .integer(-2)
             if isMissing, fieldTimes.count(where: { $0 <= now }) == count { return nil }
             return isMissing ? "is missing" : isSame(expiresAt, reply) ? nil : "has another TTL"
         }

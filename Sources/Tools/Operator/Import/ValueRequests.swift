@@ -10,7 +10,8 @@ struct ValueRequests {
 
     /// `read` passes on the value's pieces. For a stream it is called twice. Without `replaces`, the key does not exist.
     func write(replaces: Bool, read: ((RDBPiece) throws -> Void) throws -> Void) throws {
-        var (hasBegun, isString): (Bool, Bool) = (false, false)
+        var hasBegun: Bool = false
+        var isString: Bool = false
         try withoutActuallyEscaping(read) { read in
             try read { piece in
                 if case .string(let value) = piece {
@@ -65,11 +66,14 @@ struct ValueRequests {
 extension ArraySlice<Bytes> {
     /// Runs of whole groups, each of about the size of a piece.
     func slices(groupCount: Int) -> [ArraySlice<Bytes>] {
-        var (slices, start, byteCount): ([ArraySlice<Bytes>], Int, Int) = ([], startIndex, 0)
+        var slices: [ArraySlice<Bytes>] = []
+        var start: Int = startIndex
+        var byteCount: Int = 0
         for index in stride(from: startIndex, to: endIndex, by: groupCount) {
             if byteCount >= RDBPiece.bytesMax || index - start >= groupCount * RDBPiece.countMax {
                 slices.append(self[start..<index])
-                (start, byteCount) = (index, 0)
+                start = index
+                byteCount = 0
             }
             byteCount += self[index...].prefix(groupCount).reduce(0) { $0 + $1.count }
         }

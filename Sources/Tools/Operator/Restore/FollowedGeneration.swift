@@ -10,7 +10,10 @@ package struct FollowedGeneration {
     /// What the operator has to know of the choice of this generation.
     private(set) var notes: [String] = []
 
-    package init(_ manifest: FollowManifest, in directory: String) { (self.manifest, self.directory) = (manifest, directory) }
+    package init(_ manifest: FollowManifest, in directory: String) {
+        self.manifest = manifest
+        self.directory = directory
+    }
 
     /// The newest one in the follower's directory that reaches the point. Nil if that is no such directory.
     static func find(_ point: RestorePoint, in path: String) throws -> FollowedGeneration? {

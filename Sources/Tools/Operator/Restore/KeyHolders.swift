@@ -32,14 +32,18 @@ package struct KeyHolders {
         self.init(transfers)
         for stretch in cluster.history.stretches {
             let keys: KeyBounds = KeyBounds(stretch.keys)
-            var (isReceived, isHeld): (Bool, Bool) = (false, false)
+            var isReceived: Bool = false
+            var isHeld: Bool = false
             for shard in stretch.holders.reversed().compactMap({ cluster.history[$0] }) {
                 guard let own = transfers[shard.name], let held = ranges[shard.name] else { continue }
                 let holds: Bool = held.contains { $0.contains(keys.lower) }
                 if holds, isReceived { lagging.insert(shard.name) }
                 if isHeld { ranges[shard.name] = held.flatMap { $0.subtracting(keys) } }
                 // A table that does not know its range yet claims all keys.
-                if own.incoming != nil { (isReceived, isHeld) = (isReceived || own.hasReceived(keys), isHeld || holds) }
+                if own.incoming != nil {
+                    isReceived = isReceived || own.hasReceived(keys)
+                    isHeld = isHeld || holds
+                }
             }
         }
     }

@@ -52,9 +52,8 @@ struct MoveLog {
     /// A shard without a log holds nothing back. With `sourcesMayLag`, neither does one whose log ends before its hand-over.
     static func steps(_ logs: [String: MoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveStep] {
         (cluster.shards + cluster.removedShards).flatMap { shard -> [MoveStep] in
-            let (source, target): (ShardDescription?, ShardDescription?) = (
-                shard.source.flatMap { cluster.history[$0] }, cluster.history.target(of: shard)
-            )
+            let source: ShardDescription? = shard.source.flatMap { cluster.history[$0] }
+            let target: ShardDescription? = cluster.history.target(of: shard)
             let split: [MoveStep]? = source.map {
                 steps(from: ($0.name, .split(to: shard.id.rawValue)), to: (shard.name, .first), logs, sourcesMayLag)
             }
@@ -70,7 +69,8 @@ struct MoveLog {
         _ sourceMayLag: Bool
     ) -> [MoveStep] {
         guard let giving = logs[source.name], let taking = logs[receiver.name] else { return [] }
-        let (given, opens): (KeyTransfer?, Attempts) = (giving.before[source.link], taking.opens[receiver.link] ?? [:])
+        let given: KeyTransfer? = giving.before[source.link]
+        let opens: Attempts = taking.opens[receiver.link] ?? [:]
         var steps: [MoveStep] = opens.compactMap { attempt, slots in
             guard given?.stage ?? .copying < .handedOver, given?.attempt ?? 0 <= attempt,
                 given?.attempt != attempt || given?.hasLeft != true

@@ -25,7 +25,9 @@ package struct NodeRestore {
     private init(_ source: RestoreSource, _ cluster: ClusterDescription, of path: String, nodeName: String, directory: String)
         throws(ExitFailure)
     {
-        (self.source, self.cluster, self.directory) = (source, cluster, directory)
+        self.source = source
+        self.cluster = cluster
+        self.directory = directory
         node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
         try RestorePlan.checkIsFree(directory)
     }
@@ -45,7 +47,8 @@ package struct NodeRestore {
 
     /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
     private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) {
-        let (plain, scratch): (String?, String) = (try source.backup(of: cluster), "\(directory)/\(RestoreMark.scratch)")
+        let plain: String? = try source.backup(of: cluster)
+        let scratch: String = "\(directory)/\(RestoreMark.scratch)"
         // What needs no whole file is refused before anything is made.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
         try failing {

@@ -40,7 +40,9 @@ struct RestoreCut {
     private init(_ all: [LoggedShard], _ logs: [String: MoveLog], _ cluster: ClusterDescription, _ point: RestorePoint, _ logsMayLag: Bool)
         throws
     {
-        (shards, self.logs, self.cluster) = (all.filter { logs[$0.name] != nil }, logs, cluster)
+        shards = all.filter { logs[$0.name] != nil }
+        self.logs = logs
+        self.cluster = cluster
         let limited: [RollForward.Shard] = zip(shards, try point.ends(of: shards)).map {
             RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)
         }

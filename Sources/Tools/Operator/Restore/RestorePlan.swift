@@ -54,7 +54,8 @@ package struct RestorePlan: Hashable, Sendable {
         let name: String
         var notes: [String] = []
         if let file = try Self.singleFile(path) {
-            (items, name) = (try Self.items(of: file, at: path, cluster, node), file.cluster)
+            items = try Self.items(of: file, at: path, cluster, node)
+            name = file.cluster
         } else {
             let manifest: BackupManifest = try BackupManifest.read(path)
             name = manifest.cluster

@@ -21,13 +21,17 @@ package struct LoggedShard {
         if let followedUntil, let last = try log.entry(at: log.last) {
             times.endsAhead = last.stamp.rawValue > followedUntil + EntryTimes.skewMillisecondsMax
         }
-        (self.name, self.table, self.log, self.times) = (name, table, log, times)
+        self.name = name
+        self.table = table
+        self.log = log
+        self.times = times
         let (slot, stamp, _) = try table.position()
         guard log.start <= slot, slot <= log.last else {
             throw StorageError(
                 .damaged, "the table of \(name) is at slot \(slot), which its log does not continue: restore from another source")
         }
-        (start, time) = (slot, min(stamp.rawValue, takenBy))
+        start = slot
+        time = min(stamp.rawValue, takenBy)
     }
 }
 

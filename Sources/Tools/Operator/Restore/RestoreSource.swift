@@ -171,7 +171,8 @@ package struct RestoreSource {
                     + "so keep what is left of the other nodes")
         }
         for shard in shards {
-            let (name, last): (String, Slot) = (shard.name, shard.log.last)
+            let name: String = shard.name
+            let last: Slot = shard.log.last
             if let chosen = nodes.chosenUpTo(in: name), chosen > last {
                 if rewind.ends[name] == last { incomplete.insert(name) }
                 report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(last.next), and \(chosen) slots were chosen")

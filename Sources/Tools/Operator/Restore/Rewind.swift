@@ -23,15 +23,18 @@ package struct Rewind {
     package init(_ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false) throws {
         let found: RestoreCut = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
         let rollForward: RollForward = found.rollForward
-        (ends, absent) = (found.ends, found.absent)
-        (cut, isWhole) = (rollForward.cut.slots, rollForward.cut.isWhole)
+        ends = found.ends
+        absent = found.absent
+        cut = rollForward.cut.slots
+        isWhole = rollForward.cut.isWhole
         guard isWhole || point == .end else {
             throw ExitFailure.configuration("a table has a transaction already that other shards get only later: name a later instant")
         }
         let added: [String: [SlottedEntry]] = try rollForward.run()
         self.added = added
         for shard in found.shards {
-            let (slot, parts): (Slot, [OpenTransaction]) = (try shard.table.position().slot, try shard.table.parts())
+            let slot: Slot = try shard.table.position().slot
+            let parts: [OpenTransaction] = try shard.table.parts()
             let last: Slot = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
             invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's decisions")
             invariant(!parts.contains(where: \.isUndecided), "a restore decides every transaction")

@@ -20,14 +20,18 @@ struct SplitDriver: Hashable {
     private static let receiver: UInt32 = 2
     static let bounds = KeyBounds(lower: Array("m".utf8), upper: Array("x".utf8))
 
-    init(attempt: UInt64, isMerge: Bool) { (self.attempt, self.isMerge) = (attempt, isMerge) }
+    init(attempt: UInt64, isMerge: Bool) {
+        self.attempt = attempt
+        self.isMerge = isMerge
+    }
 
     mutating func changed(_ key: String) { queue?.insert(key) }
 
     mutating func step(_ former: inout SplitShard, _ new: inout SplitShard) throws {
         next = try perform(&former, &new)
         guard next == .ended || next == .remove || next == .open else { return }
-        (queue, isHandedOver) = (nil, false)
+        queue = nil
+        isHandedOver = false
     }
 
     private mutating func perform(_ former: inout SplitShard, _ new: inout SplitShard) throws -> Step {

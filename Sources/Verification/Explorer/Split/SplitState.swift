@@ -73,7 +73,8 @@ struct SplitState: LogState {
         case .flush:
             for key in acknowledged.keys where try new.read(key) != nil { acknowledged[key] = nil }
             try new.apply(.write(Flush(database: nil)))
-            (isFlushed, isSpoilt) = (true, drivers.last?.next != .begin)
+            isFlushed = true
+            isSpoilt = drivers.last?.next != .begin
         }
     }
 
@@ -90,7 +91,8 @@ struct SplitState: LogState {
     func check() throws {
         let isOver = drivers.last?.next == .ended && !isSpoilt
         for key in Self.movingKeys + [Self.stayingKey] {
-            let (here, there) = (try former.read(key), isNewAsked ? try new.read(key) : nil)
+            let here = try former.read(key)
+            let there = isNewAsked ? try new.read(key) : nil
             guard here == nil || there == nil else { throw Violation(property: "two shards serve \(key)") }
             if let found = here ?? there, found != .value(acknowledged[key]) {
                 throw Violation(property: "an acknowledged write of \(key) is lost: a client reads \(found)")

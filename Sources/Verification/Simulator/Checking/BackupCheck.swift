@@ -29,7 +29,9 @@ struct BackupCheck {
     private let chosenBefore: [Slot]
 
     init(_ simulation: Simulation, _ copies: [Copy], chosenBefore: [Slot]) {
-        (self.simulation, self.copies, self.chosenBefore) = (simulation, copies, chosenBefore)
+        self.simulation = simulation
+        self.copies = copies
+        self.chosenBefore = chosenBefore
     }
 
     /// A backup may get an entry before any table has applied it.
@@ -38,7 +40,8 @@ struct BackupCheck {
     func problem(_ medium: StorageMedium, path: (_ shard: String) -> String) throws -> String? {
         var histories: [String: History] = [:]
         for copy in copies {
-            let (name, history): (String, History) = (copy.name, try history(of: copy.name, through: copy.cut, copy.added))
+            let name: String = copy.name
+            let history: History = try history(of: copy.name, through: copy.cut, copy.added)
             let contents: TableContents = try TableContents(path: path(name), vfs: medium.vfs ?? "")
             guard contents.appliedUpTo == copy.slot else { return "backups: \(name) is at slot \(contents.appliedUpTo), not \(copy.slot)" }
             if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
@@ -97,7 +100,8 @@ struct BackupCheck {
 
     private func history(of shard: String, through cut: Slot, _ added: [SlottedEntry]) throws -> History {
         let log: ChosenLog = simulation.chosen[ordinal(shard)]
-        var (table, history): (ReferenceTable, History) = (ReferenceTable(), History())
+        var table: ReferenceTable = ReferenceTable()
+        var history: History = History()
         for (index, entry) in (log.entries.prefix(Int(cut.rawValue)) + added.map(\.entry)).enumerated() {
             if let entry, case .command(let bytes) = entry.content {
                 try table.apply(try SessionCommand(bytes: bytes), slot: UInt64(index + 1), stamp: entry.stamp.rawValue) { turn, _ in

@@ -19,7 +19,9 @@ extension Simulation {
 
     /// Checks what a new process finds: everything that its acceptor made durable, and the table that results from the log up to its slot.
     func checkRecovered(_ state: LedgerState, appliedUpTo: Slot, of shard: ShardLife) -> [String] {
-        let (life, ordinal, isDamaged) = (shard.life, shard.ordinal, shard.node.damage?.isOfLedger ?? false)
+        let life = shard.life
+        let ordinal = shard.ordinal
+        let isDamaged = shard.node.damage?.isOfLedger ?? false
         do {
             let ledger = try LedgerContents(path: shard.ledgerPath, vfs: life.vfs.name)
             shard.tableGeneration = ledger.points.tableGeneration
@@ -54,7 +56,8 @@ extension Simulation {
     }
 
     private func fileProblems(of shard: ShardLife) throws -> [String] {
-        let (node, path) = (shard.node, shard.tablePath)
+        let node = shard.node
+        let path = shard.tablePath
         let table = try TableContents(path: path, vfs: shard.life.vfs.name)
         // A witness may skip a slot that a quorum has accepted before any table has applied it.
         let hasSkipped = shard.isWitness && table.appliedUpTo <= votes[shard.ordinal].chosenUpTo

@@ -52,7 +52,8 @@ final class FaultSchedule {
     /// Others have many of a fault that makes nodes send their commands again, or that leaves clients with a deposed leader.
     private static func kindsForWholeNodes(_ drawn: [FaultKind], seed: UInt64) -> [FaultKind] {
         var random = SeededRandom(seed: seed, .wholeNode)
-        let (isCalm, keepsClocks) = (random.isTrue(perMille: 250), random.isTrue(perMille: 750))
+        let isCalm = random.isTrue(perMille: 250)
+        let keepsClocks = random.isTrue(perMille: 750)
         let aimed: [FaultKind] = random.pick([[], [], [.lostReplies], [.isolation]])
         return (drawn + aimed.flatMap { Array(repeating: $0, count: 1 + drawn.count / 2) }).filter { kind in
             !isCalm && kind != .clockBeyondBound && (kind.category != .rest || kind == .lostTable) && (kind != .clockJump || !keepsClocks)

@@ -35,7 +35,8 @@ extension NodeLife {
         perform { [unowned self] in
             let map = simulation.map(at: node.id)
             for life in shards {
-                let (shard, former) = (life.description, life.server.settings)
+                let shard = life.description
+                let former = life.server.settings
                 let next = ShardDescription(
                     id: shard.id, name: shard.name, keys: shard.keys, preferredLeader: leader ?? shard.preferredLeader, nodes: shard.nodes,
                     source: shard.source, witnesses: shard.witnesses)

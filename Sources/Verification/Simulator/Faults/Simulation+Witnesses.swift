@@ -26,7 +26,8 @@ extension Simulation {
         guard let leader = leader(ofShard: 0), nodes.allSatisfy({ $0.life?.shards[0].server.report.leader != nil }) else {
             return after(.milliseconds(50)) { [self] in playWitness() }
         }
-        let (other, witness) = (nodes[leader === nodes[0] ? 1 : 0], nodes[2])
+        let other = nodes[leader === nodes[0] ? 1 : 0]
+        let witness = nodes[2]
         witness.stop(power: false)
         // A new leader keeps no log for a witness that has never replied to it.
         leader.stop(power: false)

@@ -59,7 +59,8 @@ final class ClientConnection {
         guard mayConnect || isConnected, let socket = try connected() else {
             return requests.map { _ in Response(fate: .refused, error: "no connection", sentAt: program.now, answeredAt: program.now) }
         }
-        let (sentAt, surroundings) = (program.now, requests.map(surroundings))
+        let sentAt = program.now
+        let surroundings = requests.map(surroundings)
         let epoch: Int? = node?.epoch
         let sent = requests.map { $0.sent(hash: program.run.scriptHash ?? "") }
         socket.send(zip(requests, sent).flatMap { request, commands in commands.flatMap(request.bytes) }, &program.random)

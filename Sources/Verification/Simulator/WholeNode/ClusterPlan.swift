@@ -49,15 +49,20 @@ struct ClusterPlan {
 
     init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed, .plan)
-        let (nodeCount, shardCount) = (random.pick([3, 3, 3, 4, 4, 5]), random.pick([1, 2, 2, 3, 3, 3, 4]))
+        let nodeCount = random.pick([3, 3, 3, 4, 4, 5])
+        let shardCount = random.pick([1, 2, 2, 3, 3, 3, 4])
         let isFixed: Bool = options.scenario?.checksProgress == true
         var drawn = options
-        (drawn.nodeCount, drawn.shardCount) = (options.nodeCount ?? (isFixed ? Scenario.nodeCount : nodeCount), 1)
+        drawn.nodeCount = options.nodeCount ?? (isFixed ? Scenario.nodeCount : nodeCount)
+        drawn.shardCount = 1
         let cluster = ClusterDescription.drawn(drawn)
         var settings = cluster.settings
         if isFixed { settings.requestTimeout = ClusterSettings().requestTimeout }
         hasSmallSizes = random.isTrue(perMille: 300) && !isFixed
-        if hasSmallSizes { (settings.keyBytesMax, settings.valueBytesMax) = (100, 4_000) }
+        if hasSmallSizes {
+            settings.keyBytesMax = 100
+            settings.valueBytesMax = 4_000
+        }
         if random.isTrue(perMille: 600) { settings.keyspaceEvents = "Ex" }
         base = ClusterDescription(name: cluster.name, nodes: cluster.nodes, shards: [], settings: settings)
         shards = Array(repeating: nil, count: options.shardCount ?? (isFixed ? 3 : shardCount))
@@ -214,7 +219,8 @@ struct ClusterPlan {
     private mutating func move() -> Int? {
         let ordinal = random.pick(shards.indices.filter { shards[$0]?.isRemoved == false })
         guard var shard = shards[ordinal] else { return nil }
-        let (leaving, coming) = (random.pick(shard.members), random.pick(base.nodes.map(\.id).filter { !shard.members.contains($0) }))
+        let leaving = random.pick(shard.members)
+        let coming = random.pick(base.nodes.map(\.id).filter { !shard.members.contains($0) })
         shard.members = (shard.members.filter { $0 != leaving } + [coming]).sorted()
         if shard.leader == leaving { shard.leader = nil }
         shards[ordinal] = shard

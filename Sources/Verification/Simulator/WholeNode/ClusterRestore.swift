@@ -30,7 +30,8 @@ struct ClusterRestore {
         try program.sleep(.milliseconds(3_000))
         simulation.forget(group: simulation.ordinal(of: ClusterDescription.mapID), after: .none, adding: [])
         for (shard, file) in zip(map.shards, files) { try restore(shard, of: map, from: file) }
-        (whole.isRestored, whole.holdsClients) = (true, false)
+        whole.isRestored = true
+        whole.holdsClients = false
         simulation.count("cluster restored")
         for node in simulation.nodes {
             node.isAway = false

@@ -48,7 +48,8 @@ struct CorrectedClocks {
 
     private static func checkNewKeys(_ program: Program) throws {
         let connection: ClientConnection = ClientConnection(program)
-        let (long, short): (String, String) = (program.run.newTag("a:long"), program.run.newTag("a:short"))
+        let long: String = program.run.newTag("a:long")
+        let short: String = program.run.newTag("a:short")
         // A command that may still happen later must not leave a key behind.
         try connection.insist(Request(["SET", long, "v"]))
         let commands: [[String]] = [["PEXPIRE", long, "\(lifetime)"], ["SET", short, "v", "PX", "50"]]

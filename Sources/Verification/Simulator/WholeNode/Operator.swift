@@ -111,7 +111,8 @@ final class Operator {
         guard refusal == nil else { return try apply(splits: [ordinal]) }
         try writeNextMap()
         try apply()
-        (whole.movingFamilies, whole.mergeBeganAt) = ([], nil)
+        whole.movingFamilies = []
+        whole.mergeBeganAt = nil
         simulation.count("split called off")
     }
 

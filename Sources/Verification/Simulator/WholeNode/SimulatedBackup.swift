@@ -26,7 +26,8 @@ struct SimulatedBackup: BackupSource {
 
     /// One file for each shard. Nil if `decree backup` gives up and says so, or if the cluster was restored meanwhile.
     func take() throws -> [File]? {
-        let (wasRestored, chosenBefore): (Bool, [Slot]) = (program.run.isRestored, simulation.chosen.map(\.lastSlot))
+        let wasRestored: Bool = program.run.isRestored
+        let chosenBefore: [Slot] = simulation.chosen.map(\.lastSlot)
         let vfs: FaultVFS = FaultVFS(name: "\(simulation.name)-backup-\(program.name)", disk: SimulatedDisk(seed: 0))
         defer { vfs.unregister() }
         do {

@@ -113,7 +113,9 @@ struct SimulatedFollower {
 
     /// Some lie at a step of a split or a merge, or at a flush. The clocks differ, so an instant by their stamps cuts through both.
     private func instants(of manifest: FollowManifest) -> [RestorePoint] {
-        var (all, moves, flushes): ([RestorePoint], [RestorePoint], [RestorePoint]) = ([], [], [])
+        var all: [RestorePoint] = []
+        var moves: [RestorePoint] = []
+        var flushes: [RestorePoint] = []
         for shard in manifest.shards {
             let entries: [Entry?] = simulation.chosen[simulation.ordinal(of: ShardID(name: shard.name))].entries
             for slot in shard.slot..<min(shard.end, UInt64(entries.count)) {

@@ -37,7 +37,9 @@ final class SimulatedGateway {
     }
 
     func start(_ router: Router) {
-        let (simulation, node, loops) = (life.simulation, life.node, LoopSet([loop]))
+        let simulation = life.simulation
+        let node = life.node
+        let loops = LoopSet([loop])
         let worker: GatewayWorker = GatewayWorker { [random] loop, work in
             loop.scheduleTask(in: .microseconds(Int64(random() % 8000)), work)
         }
@@ -82,7 +84,9 @@ final class SimulatedGateway {
         scriptThread.end()
         for channel in channels where channel.isActive { channel.close(promise: nil) }
         try? loop.syncShutdownGracefully()
-        (sockets, channels, gateway) = ([], [], nil)
+        sockets = []
+        channels = []
+        gateway = nil
     }
 }
 

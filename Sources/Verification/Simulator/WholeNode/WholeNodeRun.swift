@@ -47,7 +47,8 @@ final class WholeNodeRun {
 
     func play() {
         if let scenario = simulation.options.scenario { return play(scenario) }
-        let (options, faults) = (simulation.options, FaultSchedule(simulation))
+        let options = simulation.options
+        let faults = FaultSchedule(simulation)
         simulation.faults = faults
         wallClocks = WallClocks(simulation.nodes, mayBeSlow: faults.isCalm, &random)
         let drawnLoad = random.milliseconds(3_000...7_000)
@@ -100,7 +101,8 @@ final class WholeNodeRun {
 
     func end() {
         for program in programs { program.end() }
-        (programs, clients) = ([], [])
+        programs = []
+        clients = []
     }
 
     /// Whether a merge has gone on for a while without faults.

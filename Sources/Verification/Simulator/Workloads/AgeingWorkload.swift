@@ -12,7 +12,10 @@ final class AgeingWorkload: NodeWorkload {
         var countBefore: Int = .max
         var count: Int?
 
-        init(keys: [String], mark: String) { (self.keys, self.mark) = (keys, mark) }
+        init(keys: [String], mark: String) {
+            self.keys = keys
+            self.mark = mark
+        }
     }
 
     private var round: Round?
@@ -46,7 +49,8 @@ final class AgeingWorkload: NodeWorkload {
     }
 
     private func countAndMark(_ program: Program, _ connection: ClientConnection) throws {
-        let (pair, spacing): ([String], Int) = (newKeys(program), 5 + program.random.below(8))
+        let pair: [String] = newKeys(program)
+        let spacing: Int = 5 + program.random.below(8)
         let next: Round = Round(keys: (1...Self.keyCount).map { "\(pair[0]):\($0)" }, mark: pair[1])
         let writes: [Request] = next.keys.enumerated().map { Request(["SET", $1, "1", "PX", "\(spacing << $0)"]) }
         guard try connection.send(writes).allSatisfy(\.isDone) else { return }
@@ -78,7 +82,8 @@ final class AgeingWorkload: NodeWorkload {
         lose(.commits, program, connection)
         guard try connection.send(Request(.plain, keys: keys, [["MSET"] + keys.flatMap { [$0, "1"] }])).isDone else { return }
         let simulation: Simulation = program.simulation
-        let (answeredAt, bound): (Instant, TimeSpan) = (program.now, simulation.cluster.settings.stalenessMax)
+        let answeredAt: Instant = program.now
+        let bound: TimeSpan = simulation.cluster.settings.stalenessMax
         try program.sleep { program.now > answeredAt + bound * 1000 / (1000 - simulation.clockErrorPerMille) }
         for node in simulation.nodes.shuffled(using: &program.random) {
             let local: ClientConnection = ClientConnection(program, database: space.database, at: node, readsLocally: true)

@@ -49,7 +49,8 @@ final class AppendWorkload: NodeWorkload {
     /// The first append after an outage may be the work of a new leader. The deposed one does not know that yet, but only for a moment.
     private func readAfterOutages(_ program: Program, _ connection: ClientConnection) throws {
         while program.simulation.isUnderLoad {
-            let (count, since) = (acknowledged.count, program.now)
+            let count = acknowledged.count
+            let since = program.now
             try program.sleep { acknowledged.count > count || !program.simulation.isUnderLoad }
             guard program.now - since >= Settings().electionTimeout else { continue }
             try read(program, connection, Request(readCommand, program.random.pick([.plain, .script])))

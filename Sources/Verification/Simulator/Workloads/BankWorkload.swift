@@ -40,7 +40,8 @@ final class BankWorkload: NodeWorkload {
     override func start() {
         // The second transfer restores the value, so only its history shows that it has changed.
         space.repeating(needsNewestLevel: isSpread) { [self] program, connection in
-            let (pair, amount) = (accounts.shuffled(using: &program.random), 1 + program.random.below(9))
+            let pair = accounts.shuffled(using: &program.random)
+            let amount = 1 + program.random.below(9)
             for sign in [1, -1] {
                 _ = try connection.send(Request(.transaction, keys: keys, [add(pair[0], -sign * amount), add(pair[1], sign * amount)]))
             }

@@ -5,7 +5,10 @@ struct BulkStep {
     let commands: [[String]]
     let reply: [String]?
 
-    init(together commands: [[String]], _ reply: [String]?) { (self.commands, self.reply) = (commands, reply) }
+    init(together commands: [[String]], _ reply: [String]?) {
+        self.commands = commands
+        self.reply = reply
+    }
     init(_ command: [String], _ reply: [String]?) { self.init(together: [command], reply) }
 }
 
@@ -28,7 +31,8 @@ enum BulkKind: CaseIterable {
 
     /// The last step reads `one`.
     func steps(_ one: String, _ other: String, _ blocks: Blocks) -> [BulkStep] {
-        let (count, copy): ((Int) -> String, BulkStep) = (blocks.count, BulkStep(["COPY", one, other], ["1"]))
+        let count: (Int) -> String = blocks.count
+        let copy: BulkStep = BulkStep(["COPY", one, other], ["1"])
         let listing: [String] = listing(one, blocks)
         switch self {
         case .list:

@@ -24,7 +24,8 @@ final class BulkWorkload: NodeWorkload {
     }
 
     private func playRound(_ program: Program, _ connection: ClientConnection) throws {
-        let (one, other): (String, String) = (space.newKey("one"), space.newKey("other"))
+        let one: String = space.newKey("one")
+        let other: String = space.newKey("other")
         let kind: BulkKind = program.random.pick(BulkKind.allCases)
         watched = watched.suffix(2) + [(one, kind), (other, kind)]
         var steps: [BulkStep] = kind.steps(one, other, blocks)
@@ -95,7 +96,8 @@ final class BulkWorkload: NodeWorkload {
     }
 
     private func copyAndMark(_ source: String, _ program: Program, _ connection: ClientConnection) throws {
-        let (key, mark): (String, String) = (space.newKey("kept"), space.newKey("mark"))
+        let key: String = space.newKey("kept")
+        let mark: String = space.newKey("mark")
         marked = (key, mark)
         let responses: [Response] = try connection.send([Request(["COPY", source, key]), Request(["SET", mark, "1"])])
         if responses[0].value.number == 1 { kept.append(key) }

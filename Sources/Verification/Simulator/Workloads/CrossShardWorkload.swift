@@ -9,7 +9,8 @@ final class CrossShardWorkload: NodeWorkload {
         space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
             // Each list has to stay below the smallest limits.
             guard history.count < 120 else { return }
-            let (tag, chosen): (String, [String]) = (space.run.newTag("s"), keys.shuffled(using: &program.random))
+            let tag: String = space.run.newTag("s")
+            let chosen: [String] = keys.shuffled(using: &program.random)
             let appended: [String] = Array(chosen.prefix(program.random.pick([0, 0, 1, 1, 2, 2, 3])))
             let read: [String] = Array(chosen.suffix(appended.isEmpty ? program.random.pick([1, 2, 4]) : program.random.pick([0, 0, 1])))
             let commands: [[String]] = read.map { ["LRANGE", $0, "0", "-1"] } + appended.map { ["RPUSH", $0, tag] }

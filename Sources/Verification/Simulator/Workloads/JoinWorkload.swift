@@ -23,7 +23,8 @@ final class JoinWorkload: NodeWorkload {
         }
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
             guard isFilled else { return }
-            let (pair, member): ([String], String) = (keys.shuffled(using: &program.random), "\(program.random.below(Self.members.count))")
+            let pair: [String] = keys.shuffled(using: &program.random)
+            let member: String = "\(program.random.below(Self.members.count))"
             switch program.random.below(4) {
             case 0: try check(connection.send(sorting), program)
             case 1 where !Self.shared.contains(member): _ = try connection.send(Request(.plain, keys: pair, [["SMOVE"] + pair + [member]]))

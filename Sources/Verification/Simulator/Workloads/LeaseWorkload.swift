@@ -22,7 +22,8 @@ final class LeaseWorkload: NodeWorkload {
     }
 
     private func hold(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, lifetime) = (space.newKey("lease"), program.random.pick([600, 900, 1_500] as [Int64]))
+        let key = space.newKey("lease")
+        let lifetime = program.random.pick([600, 900, 1_500] as [Int64])
         let fields = (0..<program.random.pick([1, 6, 20])).map { "f\($0)" }
         let twin = key + ":twin"
         let (create, renew) =

@@ -18,7 +18,9 @@ final class MessageWorkload: NodeWorkload {
     private func publish(_ program: Program, _ connection: ClientConnection) throws {
         while try program.think() {
             let requests = (0..<3).flatMap { _ -> [Request] in
-                let (write, message, way) = (["SET", key, "1"], ["PUBLISH", space.name, "\(isPlain.count)"], space.run.way(program))
+                let write = ["SET", key, "1"]
+                let message = ["PUBLISH", space.name, "\(isPlain.count)"]
+                let way = space.run.way(program)
                 isPlain.append(way == .plain)
                 return way == .plain ? [Request(write), Request(keyless: message)] : [Request(way, keys: [key], [write, message])]
             }

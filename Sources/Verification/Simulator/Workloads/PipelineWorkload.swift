@@ -5,7 +5,8 @@ import RESP
 final class PipelineWorkload: NodeWorkload {
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, connection in
-            let (first, second): (String, String) = (space.run.newTag("p"), space.run.newTag("p"))
+            let first: String = space.run.newTag("p")
+            let second: String = space.run.newTag("p")
             let families: [Int] = Array((0..<space.run.plan.familyCount).shuffled(using: &program.random).prefix(2))
             let keys: [String] = families.map { space.key(first, family: $0) }
             let write: Request = Request(
@@ -15,7 +16,8 @@ final class PipelineWorkload: NodeWorkload {
             let later: [Request] = program.random.isTrue(perMille: 500) ? [Request(["SET", key, second])] : []
             let responses: [Response] = try connection.send([write] + later + [Request(["GET", key])])
             guard responses.allSatisfy(\.isDone) else { return }
-            let (found, expected): (String?, String) = (responses.last?.value.text, later.isEmpty ? first : second)
+            let found: String? = responses.last?.value.text
+            let expected: String = later.isEmpty ? first : second
             try program.expect(found == expected, "pipelines: \(key) is read as \(found ?? "absent") behind the write of \(expected)")
         }
     }

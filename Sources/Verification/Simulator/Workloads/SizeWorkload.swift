@@ -46,7 +46,8 @@ final class SizeWorkload: NodeWorkload {
     }
 
     private func sendValue(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, excess) = (space.newKey("value"), program.random.pick([-1, 0, 1]))
+        let key = space.newKey("value")
+        let excess = program.random.pick([-1, 0, 1])
         let value = padded(key, to: settings.valueBytesMax + excess)
         let (write, take) = program.random.pick([("SET", "GETDEL"), ("RPUSH", "LPOP"), ("SADD", "SPOP")])
         guard try send(Request([write, key, value], space.run.way(program)), isWithin: excess <= 0, program, connection).isDone else {
@@ -67,7 +68,8 @@ final class SizeWorkload: NodeWorkload {
     }
 
     private func sendLargeCommand(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, element) = (space.newKey("large"), padded("", to: 500))
+        let key = space.newKey("large")
+        let element = padded("", to: 500)
         let count = commandBytesMax / 500 + program.random.pick([-8, -1, 0, 1, 40])
         let request = Request(["RPUSH", key] + Array(repeating: element, count: count), space.run.way(program))
         try sendWhole(request, ["LLEN", key], count, program, connection)
@@ -75,7 +77,9 @@ final class SizeWorkload: NodeWorkload {
 
     /// A dump is shorter than the elements that it stands for.
     private func sendDumps(_ program: Program, _ connection: ClientConnection) throws {
-        let (source, key, count) = (space.newKey("source"), space.newKey("restored"), 60)
+        let source = space.newKey("source")
+        let key = space.newKey("restored")
+        let count = 60
         let commands = [["ZADD", source] + (0..<count).flatMap { ["\($0)", "\($0)"] }, ["DUMP", source], ["DEL", source]]
         guard case .bulk(let dump)? = try connection.send(Request(.transaction, keys: [source], commands)).values.dropFirst().first else {
             return
@@ -89,7 +93,8 @@ final class SizeWorkload: NodeWorkload {
 
     /// A pop whose reply no message can carry has to leave the elements where they are.
     private func popMuch(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, element) = (space.newKey("popped"), padded("", to: settings.valueBytesMax))
+        let key = space.newKey("popped")
+        let element = padded("", to: settings.valueBytesMax)
         let count = 2 * commandBytesMax / settings.valueBytesMax + program.random.pick([-2, 1])
         let pushes = try connection.send(Array(repeating: Request(["RPUSH", key, element]), count: count))
         let pop = try send(Request(["LPOP", key, "\(count)"]).expecting("more than one node sends"), isWithin: nil, program, connection)
@@ -102,7 +107,8 @@ final class SizeWorkload: NodeWorkload {
 
     /// A script may read more than a reply to its client's node could carry. Its entry has to deliver just what it has read.
     private func readGroupInScript(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, value) = (space.newKey("stream"), padded("", to: settings.valueBytesMax))
+        let key = space.newKey("stream")
+        let value = padded("", to: settings.valueBytesMax)
         let additions = Array(repeating: Request(["XADD", key, "*", "f", value]), count: commandBytesMax / settings.valueBytesMax + 2)
         let creation = Request(.plain, keys: [key], [["XGROUP", "CREATE", key, "g", "0", "MKSTREAM"]])
         guard try connection.send([creation] + additions).allSatisfy(\.isDone) else { return }

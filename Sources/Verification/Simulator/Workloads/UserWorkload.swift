@@ -21,7 +21,8 @@ final class UserWorkload: NodeWorkload {
     }
 
     private func reach(_ program: Program, _ connection: ClientConnection) throws {
-        let (open, secret) = (space.key("open"), space.key("secret"))
+        let open = space.key("open")
+        let secret = space.key("secret")
         let command = program.random.pick([
             ["SET", secret, "1"], ["RPUSH", secret, "1"], ["COPY", open, secret], ["PFADD", secret, "1"], ["GET", secret],
             ["DUMP", secret],

@@ -44,7 +44,8 @@ final class ValueWorkload: NodeWorkload {
     }
 
     private func create(_ program: Program) throws {
-        let (tag, database) = (space.run.newTag("v"), program.random.pick(Self.databases))
+        let tag = space.run.newTag("v")
+        let database = program.random.pick(Self.databases)
         // The same name is another key in each database.
         let reused = program.random.pick(values).key
         let isFree = !attempted.contains("\(database) \(reused)") && !reused.hasSuffix("long")
@@ -70,7 +71,8 @@ final class ValueWorkload: NodeWorkload {
     private var attempted: Set<String> = []
 
     private func copy(_ value: Value, _ program: Program, _ connection: ClientConnection) throws {
-        let (key, spare) = (value.key.prefix(2) + space.run.newTag("copy"), value.key.prefix(2) + space.run.newTag("spare"))
+        let key = value.key.prefix(2) + space.run.newTag("copy")
+        let spare = value.key.prefix(2) + space.run.newTag("spare")
         let copy = Value(key: String(key), database: value.database, read: value.read, expected: value.expected)
         attempted.insert("\(copy.database) \(copy.key)")
         let commands = [["COPY", value.key, String(spare)], ["RENAME", String(spare), copy.key]]
@@ -85,7 +87,8 @@ final class ValueWorkload: NodeWorkload {
 
     private func list(database: Int, _ program: Program, _ connection: ClientConnection) throws {
         let expected = values.filter { $0.database == database }.map(\.key)
-        var (found, cursor) = (Set<String>(), "0")
+        var found = Set<String>()
+        var cursor = "0"
         let usesScan = program.random.isTrue(perMille: 600)
         repeat {
             let response = try connection.send(Request(keyless: usesScan ? ["SCAN", cursor, "COUNT", "25"] : ["KEYS", "*"]))

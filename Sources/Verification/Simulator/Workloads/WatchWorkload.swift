@@ -13,7 +13,8 @@ final class WatchWorkload: NodeWorkload {
     }
 
     private func watch(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, other) = (space.newKey("watched"), space.connection(program))
+        let key = space.newKey("watched")
+        let other = space.connection(program)
         let changes: [[String]] = program.random.pick([
             [["SET", key, "1"]], [["SET", key, "1"], ["DEL", key]], [["SET", key, "1", "PX", "1"]], [["RPUSH", key, "1"], ["LPOP", key]],
             [["HSET", key, "f", "1"], ["HDEL", key, "f"]],

@@ -8,7 +8,8 @@ final class WindowWorkload: NodeWorkload {
 
     override func start() {
         space.repeating(count: 2, needsNewestLevel: true) { [self] program, connection in
-            let (key, lifetime) = (space.key("\(program.random.below(3))"), "\(program.random.pick([1, 2, 5, 20, 200]))")
+            let key = space.key("\(program.random.below(3))")
+            let lifetime = "\(program.random.pick([1, 2, 5, 20, 200]))"
             switch program.random.below(5) {
             case 0: try count([["SET", key + "s", "100", "PX", lifetime], ["INCR", key + "s"]], isNew: true, program, connection)
             case 1: try count([["SET", key + "n", "100", "NX", "PX", lifetime], ["INCR", key + "n"]], isNew: false, program, connection)
@@ -48,7 +49,8 @@ final class WindowWorkload: NodeWorkload {
 
     /// Most fields are deleted before they expire. A copy that has missed the deletion must not expire them.
     private func thinOutFields(_ program: Program, _ connection: ClientConnection) throws {
-        let (key, fields) = (space.newKey("many"), (0..<20).map { "f\($0)" })
+        let key = space.newKey("many")
+        let fields = (0..<20).map { "f\($0)" }
         let lifetime = 200 + program.random.below(600)
         let commands = [
             ["HSET", key] + fields.flatMap { [$0, "1"] }, ["HPEXPIRE", key, "\(lifetime)", "FIELDS", "\(fields.count)"] + fields,

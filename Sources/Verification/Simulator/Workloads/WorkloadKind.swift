@@ -73,7 +73,8 @@ enum WorkloadKind: String, CaseIterable {
         if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }
         if seed >= firstTypesSeed, seed % 4 == 3 { kinds.append(.types) }
         if seed >= firstOrderSeed, seed % 4 == 0 { kinds.append(.order) }
-        let (favourite, omitted) = (1 + random.below(run.plan.familyCount - 1), run.simulation.options.omissions.commands)
+        let favourite = 1 + random.below(run.plan.familyCount - 1)
+        let omitted = run.simulation.options.omissions.commands
         return kinds.enumerated().compactMap { index, kind in
             let family = random.isTrue(perMille: 650) ? favourite : random.below(run.plan.familyCount)
             let space = Keyspace(run: run, family: family, database: random.pick([0, 0, 1, 15]), name: "\(kind)\(index)")

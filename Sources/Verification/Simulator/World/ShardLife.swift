@@ -130,7 +130,8 @@ final class ShardLife {
 
     /// Nil if the file can't be read at the moment.
     func beginReading(ofTable: Bool) -> LongReader? {
-        let (path, limits) = (ofTable ? tablePath : ledgerPath, simulation.limits.storage)
+        let path = ofTable ? tablePath : ledgerPath
+        let limits = simulation.limits.storage
         guard let reader = try? LongReader(path: path, vfs: life.vfs.name) else { return nil }
         node.fileCheck(path).readerOpened(framesMax: ofTable ? limits.tableFramesMax : limits.ledgerFramesMax)
         return reader

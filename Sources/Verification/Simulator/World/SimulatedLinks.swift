@@ -52,7 +52,8 @@ final class SimulatedLinks {
     }
 
     private func probe(from node: SimulatedNode, to peer: SimulatedNode) {
-        let (there, back) = (link(node, peer), link(peer, node))
+        let there = link(node, peer)
+        let back = link(peer, node)
         let network = simulation.network
         if !network.isCut(there, .datagrams) {
             sign(.datagramsIn, back)

@@ -64,7 +64,8 @@ final class SimulatedNetwork {
         let apart: [Int64] = [15_000, 30_000, 45_000]
         distances = nodes.map { [isWide] from in
             nodes.map { to in
-                let (one, other) = (Int(from.rawValue) % 3, Int(to.rawValue) % 3)
+                let one = Int(from.rawValue) % 3
+                let other = Int(to.rawValue) % 3
                 return isWide && one != other ? apart[one + other - 1] : 0
             }
         }

@@ -136,11 +136,15 @@ extension Simulation {
     /// the time. It may take long, because a seed may have the log compacted in steps of a single slot.
     private func rest(_ ordinals: [Int]) -> Bool {
         var entryCounts: [Int] { ordinals.map { chosen[$0].entries.count } }
-        var (counts, changedAt) = (entryCounts, now)
+        var counts = entryCounts
+        var changedAt = now
         // Sessions are kept alive at fixed intervals. Steps as long as the pause itself could miss every gap between those entries.
         for _ in 0..<4000 {
             run(for: .milliseconds(25))
-            if counts != entryCounts { (counts, changedAt) = (entryCounts, now) }
+            if counts != entryCounts {
+                counts = entryCounts
+                changedAt = now
+            }
             guard now >= changedAt + .milliseconds(250) else { continue }
             // A leader keeps what it sent to a node that does not come back, so its queues need not be empty.
             let isQuiet = nodes.allSatisfy { node in

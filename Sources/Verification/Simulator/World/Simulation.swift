@@ -97,7 +97,10 @@ package final class Simulation {
             ?? (options.omissions.smallLimits ? SimulationLimits() : SimulationLimits(seed: options.seed, isWide: network.isWide))
         // With a small α, a new configuration governs before the run ends.
         if options.hasAbsence || options.changesMembers { limits.group.alpha = 16 }
-        if options.hasLulls { (limits.group.quiescentAfter, limits.group.quiescenceMax) = (.milliseconds(20), .milliseconds(4_000)) }
+        if options.hasLulls {
+            limits.group.quiescentAfter = .milliseconds(20)
+            limits.group.quiescenceMax = .milliseconds(4_000)
+        }
         // Beyond this limit, a full replica and a witness need not be able to serve.
         if options.hasWitnesses { limits.storage.logBytesMax = SimulationLimits().storage.logBytesMax }
         if let plan { limits.fit(plan, seed: options.seed, isWide: network.isWide) }
@@ -199,7 +202,8 @@ package final class Simulation {
 extension ClusterDescription {
     static func drawn(_ options: SimulationOptions) -> ClusterDescription {
         var random = SeededRandom(seed: options.seed, .cluster)
-        let (drawnNodes, drawnShards) = (random.isTrue(perMille: 150) ? 5 : 3, random.pick([1, 1, 2, 2, 3, 4]))
+        let drawnNodes = random.isTrue(perMille: 150) ? 5 : 3
+        let drawnShards = random.pick([1, 1, 2, 2, 3, 4])
         let nodeCount =
             options.nodeCount
             ?? (options.hasAbsence || options.changesMembers ? 5 : options.scenario == nil ? drawnNodes : Scenario.nodeCount)

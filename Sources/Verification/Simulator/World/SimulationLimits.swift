@@ -65,8 +65,10 @@ struct SimulationLimits {
         var random = SeededRandom(seed: seed &+ 1 << 48, .wholeNode)
         let usual = SimulationLimits()
         if random.isTrue(perMille: 750) {
-            (shard.proposalsMax, shard.readsMax) = (usual.shard.proposalsMax, usual.shard.readsMax)
-            (shard.writesMax, shard.queriesMax) = (usual.shard.writesMax, usual.shard.queriesMax)
+            shard.proposalsMax = usual.shard.proposalsMax
+            shard.readsMax = usual.shard.readsMax
+            shard.writesMax = usual.shard.writesMax
+            shard.queriesMax = usual.shard.queriesMax
             storage.logBytesMax = usual.storage.logBytesMax
         }
         gateway.searchedMembersMax = 1
@@ -76,13 +78,18 @@ struct SimulationLimits {
         // With little work in a step, ordinary commands take several.
         var steps = SeededRandom(seed: seed &+ 2 << 48, .wholeNode)
         shard.stepWorkMax = steps.pick([shard.stepWorkMax, 400, 60, 60, 20])
-        if steps.pick([false, true]) { (gateway.longRequestBytes, gateway.longReplyItems) = (300, 10) }
+        if steps.pick([false, true]) {
+            gateway.longRequestBytes = 300
+            gateway.longReplyItems = 10
+        }
         // With a small α, a new configuration governs before the run ends.
         group.alpha = plan.hasMoves ? 64 : max(group.alpha, 64)
         if plan.witnesses.contains(where: { $0 != nil }) { storage.logBytesMax = usual.storage.logBytesMax }
         guard plan.hasSmallSizes else { return }
-        (gateway.commandBytesMax, gateway.largestCommandBytes) = (16 << 10, 16 << 10)
-        (shard.remoteAnswerBytesMax, shard.remoteOutcomeBytesMax) = (30 << 10, 30 << 10)
+        gateway.commandBytesMax = 16 << 10
+        gateway.largestCommandBytes = 16 << 10
+        shard.remoteAnswerBytesMax = 30 << 10
+        shard.remoteOutcomeBytesMax = 30 << 10
         shard.encodedBytesMax = messageBytesMax
         shard.movedBytesMax = 4 << 10
     }
