@@ -69,7 +69,10 @@ struct Participant {
         guard case .prepared(_, let outcomes) = vote else { return vote }
         // The transaction has found these keys. No reader may find them gone, and then miss its writes in another shard.
         var locks: Footprint = footprint
-        for key in footprint.reads where try Self.mayExpire(key, in: rows) { locks.write(key) }
+        // The order of reads decides what the table's cache keeps, and a simulation has to repeat.
+        for key in footprint.reads.sorted(by: { $0.lexicographicallyPrecedes($1) }) where try Self.mayExpire(key, in: rows) {
+            locks.write(key)
+        }
         let participants: [PreparedSlot] = request.participants.map { PreparedSlot(shard: $0, slot: 0) }
         let commands: [Command] = request.transaction.commands.filter { outcomes == nil || $0.write != nil }
         parts[request.id] = TransactionPart(

@@ -46,7 +46,7 @@ package enum TwoPhaseCommand: Hashable, Sendable {
 
     var keys: CommandKeys {
         switch self {
-        case .lock(_, let locks, _): .several(locks.keys)
+        case .lock(_, let locks, _): .several(locks.keys.sorted { $0.lexicographicallyPrecedes($1) })
         case .prepare(let prepare): prepare.transaction.keys
         case .ask, .commit, .abort, .stall, .forget: .none
         }
