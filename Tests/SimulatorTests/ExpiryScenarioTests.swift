@@ -10,7 +10,7 @@ import Testing
 
     @Test func expiryKeepsUpOverALongDistance() { expectKept(.expiryLoad, seed: 1, .wan, shardCount: 1) }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func aClockResetKeepsAllTTLs(seed: UInt64) {
+    @Test(arguments: 1...6 as ClosedRange<UInt64>) func aClockResetKeepsAllTTLs(seed: UInt64) {
         expectKept(.clockReset, seed: seed, seed == 1 ? .lan : .wan, shardCount: 2)
     }
 }

@@ -34,6 +34,8 @@ package struct GroupClock {
 
     package init() {}
 
+    var isKnown: Bool { lead != nil }
+
     /// In milliseconds since 1970.
     package func time(at now: Instant) -> UInt64? { lead.map { UInt64(max(0, now.nanoseconds + $0) / 1_000_000) } }
 

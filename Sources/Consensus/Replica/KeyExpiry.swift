@@ -235,10 +235,13 @@ final class KeyExpiry {
         term.loggedTime = max(term.loggedTime, time)
     }
 
-    /// A coordinator counts TTLs from the time of the rows that it reads. The log's time may be old, and a new leader soon learns the group's.
-    func hasTime(for query: Query) -> Bool {
-        guard case .part(let part) = query, part.wantsRows else { return true }
-        return time != nil
+    /// The log's time may be old, so a read at it could find a key that expired while all nodes were down. A new leader soon learns the group's.
+    func hasTimeForReads(at level: FeatureLevel) -> Bool { clock.isKnown || level < .v2 || term.nextExpiry == nil }
+
+    /// A coordinator counts TTLs from the time of the rows that it reads, also if none of them has a TTL yet.
+    func hasTime(for query: Query, at level: FeatureLevel) -> Bool {
+        guard case .part(let part) = query, part.wantsRows else { return hasTimeForReads(at: level) }
+        return clock.isKnown
     }
 
     /// A read waits until the log has reached the group's time.

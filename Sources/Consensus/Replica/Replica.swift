@@ -185,7 +185,7 @@ final class Replica {
     func read(_ query: Query, for id: QueryID) {
         guard reads.count < limits.readsMax else { return refuseAsBusy(.client(id)) }
         guard let ballot = status.leads, status.isReadable else { return onAnswer(.readRefused(id, notLeader)) }
-        guard expiry.hasTime(for: query) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
+        guard expiry.hasTime(for: query, at: status.level) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
         let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot)
         expiry.clientRequested(at: read.arrivedAt)
         // A follower may have acknowledged a write that is chosen, but is not durable here yet and therefore not applied.
@@ -199,7 +199,7 @@ final class Replica {
 
     /// Nil unless the table, as it is now, gives linearizable answers.
     var timeForReadAtOnce: ReadTime? {
-        guard status.isReadable, isTableCurrent, let now = nowUnderLease else { return nil }
+        guard status.isReadable, isTableCurrent, let now = nowUnderLease, expiry.hasTimeForReads(at: status.level) else { return nil }
         expiry.clientRequested(at: now)
         return readTime(at: now)
     }
