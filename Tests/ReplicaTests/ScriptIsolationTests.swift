@@ -237,6 +237,29 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.isEmpty)
     }
 
+    /// Each timed write makes the leader log its time, and that entry waits too. The leader's record of sessions is full several times on the way.
+    @Test func timedWritesOfManySessionsWaitForAScriptThatRunsAlone() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k")
+        leader.current?.expected = [ExpectedRow(key: bytes("k"), content: .string([9]), expiresAt: nil)]
+        leader.finish(set("k", "lost"))
+        try #require(leader.current != nil, "the conflict lets it run again")
+        leader.shard.server.completed(.expiry(TableExpiry(time: 0, next: 1, expired: nil)))
+        let expire = Mutation.write(Expire(key: bytes("other"), .milliseconds(1), condition: .always))
+        for session in (1...13).map({ SessionID(node: 9, random: $0) }) {
+            for sequence in 1...2 as ClosedRange<UInt64> {
+                let command = SessionCommand(session: session, sequence: sequence, answeredBelow: 1, mutation: expire)
+                leader.shard.server.received(
+                    .propose(session: session, sequence: sequence, previous: 0, command: command.bytes), from: NodeID(rawValue: 9))
+            }
+        }
+        func outcomeCount() -> Int { leader.shard.sent.count { if case .outcome = $0.message { true } else { false } } }
+        leader.settle()
+        #expect(outcomeCount() == 0)
+        leader.finish(set("k", "1"))
+        #expect(outcomeCount() == 26)
+    }
+
     @Test func writesDoNotWaitForAScriptThatHangs() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")

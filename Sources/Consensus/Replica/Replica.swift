@@ -135,7 +135,7 @@ final class Replica {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
             if status.level >= .v3, SessionCommand.needsLimits(command) { limits.add(to: &command, of: origin, in: group.configuration) }
         }
-        sessions.proposed(sequence, of: lookup, isLogged: call == nil)
+        sessions.proposed(sequence, of: session, isLogged: call == nil)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
         timing.requestIteration()
     }

@@ -4,19 +4,23 @@ import ShardState
 /// Tracks what a leader has proposed for each session under its ballot. It takes a session's commands in order, and each only once.
 struct SessionOrder {
     fileprivate struct Progress {
-        var lastProposed: UInt64
+        var lastProposed: UInt64 = 0
         var lastApplied: UInt64 = 0
         /// The last command that has an entry, or will get one.
         var lastLogged: UInt64 = 0
         /// The commands that have had to wait, until they are applied. Later ones pass them, so the other numbers say nothing about them.
         var overtaken: Set<UInt64> = []
+
+        mutating func add(_ sequence: UInt64, isLogged: Bool) {
+            lastProposed = sequence
+            if isLogged { lastLogged = sequence }
+        }
     }
 
     fileprivate typealias Sessions = [SessionID: Progress]
 
-    /// The result of one lookup, which serves all checks of a command. It is valid until the next change.
+    /// The result of one lookup, which serves the checks of a command. Any change may grow the dictionary, and so ends its validity.
     struct Lookup {
-        fileprivate let session: SessionID
         fileprivate let index: Sessions.Index?
     }
 
@@ -28,7 +32,7 @@ struct SessionOrder {
             self.ballot = ballot
             sessions = [:]
         }
-        return Lookup(session: session, index: sessions.index(forKey: session))
+        return Lookup(index: sessions.index(forKey: session))
     }
 
     /// Whether the command has been proposed and not applied yet.
@@ -45,13 +49,8 @@ struct SessionOrder {
     }
 
     /// A procedure may need no entry.
-    mutating func proposed(_ sequence: UInt64, of lookup: Lookup, isLogged: Bool) {
-        if let index = lookup.index {
-            sessions.values[index].lastProposed = sequence
-            if isLogged { sessions.values[index].lastLogged = sequence }
-        } else {
-            sessions[lookup.session] = Progress(lastProposed: sequence, lastLogged: isLogged ? sequence : 0)
-        }
+    mutating func proposed(_ sequence: UInt64, of session: SessionID, isLogged: Bool) {
+        sessions[session, default: Progress()].add(sequence, isLogged: isLogged)
     }
 
     /// A procedure has turned out to need an entry.
