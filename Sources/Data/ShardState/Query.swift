@@ -132,9 +132,8 @@ package enum Query: ByteForm, Sendable {
         case .read(let read): read.routedKeys
         case .modifiedSlots(let keys), .rows(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
-        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .preconditions, .keySet, .absentKeys,
-            .logEnd,
-            .deferredOutcomes, .part:
+        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .preconditions, .keySet,
+            .absentKeys, .logEnd, .deferredOutcomes, .part:
             .none
         }
     }
