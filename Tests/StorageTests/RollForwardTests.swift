@@ -101,13 +101,28 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
     }
 
     @Test func aPrepareThatStillWaitsIsNoVote() throws {
-        let a = try Copied("a", log: [prepare(1, "INCR a"), prepare(2, "INCRBY a 10", mayWait: true), .request("INCRBY a 100")])
-        #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2")])) == ["a=101", "b=1"])
+        let a = try Copied("a", log: [prepare(1, "INCR a"), prepare(2, "INCRBY a 10", mayWait: true)])
+        #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2")])) == ["a=1", "b=1"])
+    }
+
+    /// The cluster may yet answer that nothing happened.
+    @Test func aWriteThatWaitsForALockIsLeftOut() throws {
+        let a = try Copied("a", log: [prepare(1, "INCR a"), .request("INCRBY a 100"), .request("INCR a2")])
+        #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "a2=1", "b=1"])
+    }
+
+    @Test func aWriteThatWaitsOnlyForALongCommandRuns() throws {
+        let members = (0..<300).map { "m\($0)" }.joined(separator: " ")
+        let a = try Copied("a", log: [.request("SADD a \(members)"), .request("SET a 1")], workMax: 50)
+        #expect(try keys(a, Copied("b")) == ["a=1"])
     }
 
     @Test func aLockWithoutAPrepareIsNoVoteAndEnds() throws {
         let lock = Mutation.twoPhase(.lock(id(1), Footprint([bytes("a")], isExclusive: true), milliseconds: 1000))
-        #expect(try keys(Copied("a", snapshot: [lock, .request("INCR a")]), Copied("b", log: [prepare(1, "INCR b")])) == ["a=1"])
+        #expect(
+            try keys(Copied("a", snapshot: [.request("INCR a"), lock, .request("INCR a")]), Copied("b", log: [prepare(1, "INCR b")])) == [
+                "a=1"
+            ])
     }
 
     @Test func aLongCommandIsFinished() throws {

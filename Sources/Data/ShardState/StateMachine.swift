@@ -46,7 +46,7 @@ package struct StateMachine: Hashable, Sendable {
     ) throws -> Outcome {
         rows.advance(to: clockOffset.shardTime(of: command.time))
         if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
-        // The leader proposes these three without a session.
+        // These come without a session, from the leader or from a backup.
         switch command.mutation {
         case .step(let workMax, let unlocksFlushes):
             if unlocksFlushes, deferred.unlockFlushes(lastID: rows.largestID) {
@@ -60,6 +60,9 @@ package struct StateMachine: Hashable, Sendable {
         case .transfer(.claim): return try interpreter.perform(command, slot: slot, on: &rows)
         case .twoPhase(let step):
             return try participate(Participant(step: step, command: command, slot: slot), stamp: stamp, on: &rows, report: report)
+        case .cancel(let ids) where command.session == .none:
+            try refuse(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
+            return .done
         default: break
         }
         switch sessions.admit(command, stamp: stamp) {

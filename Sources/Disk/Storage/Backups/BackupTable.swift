@@ -67,8 +67,8 @@ package struct BackupTable {
         }
     }
 
-    /// Commits the parts that `commits` names, drops all other parts, and finishes the deferred commands. That takes entries which no log of
-    /// the cluster has. Returns them.
+    /// Finishes the long commands, cancels the writes that wait for locks, commits the parts that `commits` names, and drops all other parts.
+    /// That takes entries which no log of the cluster has. Returns them.
     package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
         guard !Self.nextMutations(try TableFile.machine(reader(), path).deferred, commits).isEmpty else { return [] }
         var added: [SlottedEntry] = []
@@ -97,13 +97,15 @@ package struct BackupTable {
     }
 
     private static func nextMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {
+        if deferred.wantsStep { return [.step(workMax: .max)] }
+        // A write that waits for a lock may yet be refused by the cluster, so no decision of the backup may let it through.
+        if case let writes = deferred.waitingWrites, !writes.isEmpty { return [.cancel(writes)] }
         let parts: [OpenTransaction] = deferred.parts.all.map(\.open)
         let decisions: [Mutation] = parts.filter { $0.state != .committed }.map { part in
             guard part.isUndecided, let slots = commits[part.id] else { return .twoPhase(.abort(part.id)) }
             return .twoPhase(.commit(part.id, slots))
         }
         if !decisions.isEmpty { return decisions }
-        if deferred.wantsStep { return [.step(workMax: .max)] }
         return parts.isEmpty ? [] : [.twoPhase(.forget(parts.map(\.id)))]
     }
 
