@@ -109,8 +109,10 @@ private final class Leader: ProcedurePort {
     }
 
     /// What the engine does once a read has got no answer.
+    func abandon() { current.take()?.completion(nil) }
+
     func giveUp() {
-        current.take()?.completion(nil)
+        abandon()
         settle()
     }
 }
@@ -352,6 +354,20 @@ private final class Leader: ProcedurePort {
         leader.shard.run(for: .milliseconds(100))
         #expect(leader.current == nil)
         #expect(leader.error(of: "script")?.contains("killed") == true)
+    }
+
+    @Test func aKillSparesAScriptThatWaitsForItsNextRun() throws {
+        let leader = try Leader()
+        leader.lock("k", number: 1)
+        leader.sendScript("script", key: "k")
+        leader.find("k")
+        leader.abandon()
+        leader.killCount += 1
+        leader.send("abort", .twoPhase(.abort(transaction(1))))
+        leader.shard.run(for: .milliseconds(60))
+        if leader.find("k") == nil { leader.giveUp() }
+        leader.finish(set("k", "1"))
+        #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")))
     }
 
     /// A node of release 0.2.0 sends the reads behind a `WATCH` along with it.

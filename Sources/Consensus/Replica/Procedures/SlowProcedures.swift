@@ -15,6 +15,8 @@ final class SlowProcedures {
         /// The offset under which the script got its time. A clock reset may end during the run.
         let clockOffset: ClockOffset
         let startedAt: Instant
+        /// The engine's count of kills when the run began. `SCRIPT KILL` does not mean a script that waits for its next run.
+        let killCount: Int
     }
 
     private let port: any ProcedurePort
@@ -69,12 +71,12 @@ final class SlowProcedures {
             let waiter = waiting.waiters.first(where: { $0.isSlow && ($0.state == .awaitsThread || $0.state == .retrying) }),
             let call = waiter.proposal.call, !replica.proposals.hasScript(before: waiter)
         else { return }
-        guard waiter.killCount ?? port.killCount == port.killCount else { return refuse(waiter, Procedure.killedText) }
-        waiter.killCount = port.killCount
         waiter.isExclusive = waiter.isExclusive || hasConflicted(call.id)
         waiting.set(.running, of: waiter)
         let rows: LockedRows = LockedRows(replica, at: time)
-        run = Run(waiter: waiter, call: call, rows: rows, clockOffset: replica.expiry.clockOffset, startedAt: replica.timing.now)
+        run = Run(
+            waiter: waiter, call: call, rows: rows, clockOffset: replica.expiry.clockOffset, startedAt: replica.timing.now,
+            killCount: port.killCount)
         port.run(call.procedure, at: time, rows: rows) { [weak self] in self?.finished(with: $0) }
     }
 
@@ -92,7 +94,7 @@ final class SlowProcedures {
             let written: [Key: FoundRow?] = result.deletesAll ? [:] : Dictionary(result.written.map { ($0.key, $0.row) }) { $1 }
             return propose(result.transaction, of: run, run.rows.preconditions, written: written)
         }
-        guard run.waiter.killCount == port.killCount else { return refuse(run.waiter, Procedure.killedText) }
+        guard run.killCount == port.killCount else { return refuse(run.waiter, Procedure.killedText) }
         if let result {
             // The effects of an earlier script may fail, and then this one was stopped by a state that never exists.
             let expected: [ExpectedRow] = run.rows.usesUnapplied ? run.rows.expectedRows : []

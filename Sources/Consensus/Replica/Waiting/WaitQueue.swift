@@ -44,8 +44,6 @@ final class WaitQueue {
         /// The script has met a conflict in spite of its claim, as when a key expires during its run. So it gets all keys, and the log's time
         /// stands still while it runs.
         var isExclusive: Bool = false
-        /// The engine's count of kills when the script first ran.
-        var killCount: Int?
         /// When the script first met locks.
         fileprivate(set) var lockedSince: Instant?
         /// When its node is next told that it waits.

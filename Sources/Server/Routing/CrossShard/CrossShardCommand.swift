@@ -189,6 +189,8 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func ran(_ result: CrossShardResult?, _ view: CrossShardView, _ attempt: Attempt) {
         self.view = nil
+        // `SCRIPT KILL` means a script that runs, and not one that waits for its next attempt.
+        if !isKilled { killCount = nil }
         if view.failure == nil { view.forgetUnused() }
         keys.formUnion(view.wantedKeys)
         concernsAllKeys = concernsAllKeys || view.listsKeys || result?.writes.contains(where: \.isFlush) == true

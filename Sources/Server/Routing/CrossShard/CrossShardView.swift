@@ -65,6 +65,8 @@ final class CrossShardView: CrossShardRows {
     private var readAhead: ReadAhead = ReadAhead()
     private var readCount: Int = 0
     private var byteCount: Int = 0
+    /// Rows that a real run may never use have their own budget, so that they can't fail it.
+    private var prefetchedByteCount: Int = 0
 
     init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?, mayGuess: Bool) {
         self.attempt = attempt
@@ -128,12 +130,14 @@ final class CrossShardView: CrossShardRows {
     /// Fetches those of the keys that can be had.
     private func prefetch(_ keys: [Key], then: @escaping () -> Void) {
         let wanted: [Key] = keys.filter { byKey[$0] == nil && layout.holder(of: $0).map(links.isSilent) == false }
-        guard !wanted.isEmpty, failure == nil, refusalsLeft > 0, byteCount <= Self.bytesMax / 2 else { return then() }
+        guard !wanted.isEmpty, failure == nil, refusalsLeft > 0, prefetchedByteCount <= Self.bytesMax / 2 else { return then() }
         let inHalves: () -> Void = { [self] in
             prefetch(Array(wanted.prefix(wanted.count / 2))) { [self] in prefetch(Array(wanted.dropFirst(wanted.count / 2)), then: then) }
         }
         guard wanted.count <= Self.keysAtOnce else { return inHalves() }
+        let byteCountBefore: Int = byteCount
         fetch(wanted) { [self] in
+            prefetchedByteCount += exchange(&byteCount, with: byteCountBefore) - byteCountBefore
             guard failure != nil, !isAbandoned else { return then() }
             failure = nil
             refusalsLeft -= 1
