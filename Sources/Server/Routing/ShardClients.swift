@@ -54,7 +54,7 @@ package final class ShardClients: ClientPort {
         case .twoPhase(let step) where step.takesLocks: return client(&forLocks)
         case .twoPhase, .cancel, .transfer:
             let control: ShardClient = client(&forControl)
-            // After a split the shard may never need this session again.
+            // A transfer may be the last use of the control client, so it starts no keep-alives.
             if case .transfer = mutation { control.isKeptAlive = false } else { control.isKeptAlive = true }
             return control
         default: return main

@@ -42,7 +42,7 @@ final class CrossShardView: CrossShardRows {
     private(set) var failure: Setback?
     /// The failure ends the command, whatever has been read when it came.
     private var isAbandoned: Bool = false
-    /// The keys that the command has asked for, also in vain. Those of dry runs do not count.
+    /// The keys that the command has asked for, even if the read failed. Dry runs add no keys.
     private(set) var wantedKeys: Set<Key> = []
     /// The keys that the present run has taken for absent.
     private var guessed: [Key] = []

@@ -181,7 +181,7 @@ final class PipelineRun {
 }
 
 extension ServiceReply {
-    /// Whether a command gets this reply after it has waited in vain.
+    /// Whether a command gets this reply after its wait has timed out.
     fileprivate var isTimeout: Bool {
         switch self {
         case .failed(.unavailable), .failed(.indeterminate), .failed(.busy), .keysElsewhere: true
