@@ -21,7 +21,7 @@ final class ClientQueries {
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliver: { [weak self] in self?.deliver($0) })
     private lazy var keyLists: KeyListReads = KeyListReads(
-        transactions, read: { [unowned replica] in replica.read($0, for: $1) }, deliver: { [unowned self] in deliver($0) })
+        transactions, read: { [unowned replica] in replica.read($0, for: $1) }, deliver: { [weak self] in self?.deliver($0) })
 
     init(
         _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, _ backups: BackupRequests,
@@ -64,8 +64,8 @@ final class ClientQueries {
 
     private var blockedClientQueue: BlockedClients {
         if let blockedClients { return blockedClients }
-        let queue: BlockedClients = BlockedClients(replica, loopback: loopback) { [unowned self] query, completion in
-            executor?.execute(.query(query), isLocal: true) { completion($0.outcome) }
+        let queue: BlockedClients = BlockedClients(replica, loopback: loopback) { [weak self] query, completion in
+            self?.executor?.execute(.query(query), isLocal: true) { completion($0.outcome) }
         }
         blockedClients = queue
         return queue
