@@ -71,6 +71,17 @@ struct WorkloadTests {
         #expect(result.count == 5 && result.errors.isEmpty)
     }
 
+    @Test("A wait for syncs begins after a plain wait, whose reply decides nothing")
+    func prelude() throws {
+        let answers: [String: String] = ["WAIT 1 0": ":0", "WAITAOF 1 1 0": "*2\r\n:1\r\n:1"]
+        let (result, requests) = try run(keys: 2, answer: { answers[$0] ?? "+OK" }) { settings in
+            settings.waitFor = 1
+            settings.waitsForSync = true
+        }
+        #expect(requests.map { $0.prefix { $0 != " " } } == ["SET", "WAIT", "WAITAOF", "SET", "WAIT", "WAITAOF"])
+        #expect(result.count == 2 && result.errors.isEmpty)
+    }
+
     @Test("Reads wait for no replica")
     func reads() throws {
         let (_, requests) = try run(keys: 3, answer: { _ in "$-1" }) { settings in

@@ -18,6 +18,8 @@ final class LoadConnection {
     enum BatchEnd {
         case ownReply
         case replicaWait
+        /// The reply to the prelude of a wait for replicas comes first.
+        case prelude
     }
 
     enum State {

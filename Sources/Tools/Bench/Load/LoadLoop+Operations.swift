@@ -32,11 +32,16 @@ extension LoadLoop {
     private func endBatch(_ connection: LoadConnection, hasWrite: Bool) {
         let waits: Bool = hasWrite && replicaWait != nil
         if waits { connection.output.append(replicaWaitRequest) }
-        connection.pending[connection.pending.count - 1].batchEnd = waits ? .replicaWait : .ownReply
+        connection.pending[connection.pending.count - 1].batchEnd =
+            !waits ? .ownReply : replicaWait?.hasPrelude == true ? .prelude : .replicaWait
     }
 
     func take(_ reply: Response, _ connection: LoadConnection, _ now: UInt64) {
         let index: Int = connection.answered
+        if index > 0, connection.pending[index - 1].batchEnd == .prelude {
+            connection.pending[index - 1].batchEnd = .replicaWait
+            return
+        }
         if index > 0, connection.pending[index - 1].batchEnd == .replicaWait {
             return finishBatch(connection, waitFailure: replicaWait?.failure(in: reply), now)
         }

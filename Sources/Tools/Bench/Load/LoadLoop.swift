@@ -39,7 +39,7 @@ package final class LoadLoop {
         self.progress = progress
         dialect = settings.dialect
         replicaWait = settings.peer == .redis ? ReplicaWait(replicas: settings.waitFor, isSynced: settings.waitsForSync) : nil
-        replicaWaitRequest = replicaWait.map { Reply.request($0.words) } ?? []
+        replicaWaitRequest = [replicaWait?.prelude, replicaWait?.words].compactMap { $0 }.flatMap { Reply.request($0) }
         addresses = try settings.endpoints.map { endpoint throws(BenchFailure) in try endpoint.resolved() }
         poller = try Poller()
         source = OperationSource(settings)

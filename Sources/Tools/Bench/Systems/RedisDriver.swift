@@ -40,7 +40,8 @@ struct RedisDriver: SystemDriver {
             case .redis: "A write is synced on the only server (appendfsync always)."
             case .redisWithReplicas:
                 "A write counts once the primary has synced it and one of two replicas has it in memory (appendfsync always, WAIT 1)."
-            case .valkey: "A write counts once the primary and one of two replicas have synced it (appendfsync always, WAITAOF 1 1)."
+            case .valkey:
+                "A write counts once the primary and one of two replicas have synced it (appendfsync always, WAIT 1, WAITAOF 1 1)."
             case .kvrocks: "A write counts once the primary and one of two replicas have synced it (synced write-ahead log, WAIT 1)."
             }
         let reads: String = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."

@@ -14,6 +14,13 @@ struct ReplicaWait {
     /// The server waits without a limit, since the client has its own timeout.
     var words: [String] { (isSynced ? ["WAITAOF", "1"] : ["WAIT"]) + [String(replicas), "0"] }
 
+    /// The command that goes before `words`, if one has to. Its reply says nothing about the write.
+    ///
+    /// A replica acknowledges when a wait begins, which is before it has synced, and then once a second. So a `WAITAOF` that no
+    /// other client's wait follows takes up to a second, unless it begins after a `WAIT` has ended.
+    var prelude: [String]? { hasPrelude ? ["WAIT", String(replicas), "0"] : nil }
+    var hasPrelude: Bool { isSynced }
+
     /// Each failure is indefinite: the primary has already executed the write.
     func failure(in reply: Response) -> Response.Failure? {
         let tooFew: Response.Failure = Response.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
