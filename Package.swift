@@ -195,7 +195,7 @@ let package = Package(
         tests("Node", ["Node", "ClusterFile", "Sharding"]),
         tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "Rows", "Commands", "ShardState", "Sharding", "Paxos"]),
         tests("Decree", ["Decree", logging, lifecycle, signals]),
-        tests("Bench", ["Randomness", "RESP", "Bench", arguments]),
+        tests("Bench", ["Randomness", "Processes", "RESP", "Bench", arguments]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
         tests("Cluster", ["Fuzzing", "Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments]),
         tests("Simulator", ["Fuzzing", "Simulator"]),

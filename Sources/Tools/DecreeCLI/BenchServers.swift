@@ -65,6 +65,9 @@ struct TestbedOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Where a folder for data is made meanwhile: on the disk that is to be measured.", valueName: "dir"))
     var directory: String = "."
 
+    @Option(help: ArgumentHelp("Added to each sync of each server, as on a slower disk: 2ms, 500us.", valueName: "time"))
+    var syncDelay: String?
+
     @OptionGroup var output: ReportOptions
 
     @discardableResult
@@ -73,7 +76,9 @@ struct TestbedOptions: ParsableArguments {
             try output.check()
             // Decree's servers run as processes of this same program.
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
-            let report = try Testbed(program: program, directory: URL(fileURLWithPath: directory).path, say: printProgress).run(benchmark)
+            let delay: SyncDelay? = try syncDelay.flatMap(SyncDelay.parse)
+            let folder: String = URL(fileURLWithPath: directory).path
+            let report = try Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress).run(benchmark)
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
             return report

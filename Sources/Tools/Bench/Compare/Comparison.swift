@@ -48,7 +48,7 @@ package struct Comparison: ParsableArguments {
             "none of the systems can run these workloads")
         var report: FindingReport = FindingReport(
             title: "Side by side", subtitle: Testbed.subtitle(rounds: rounds), sections: workloads.map(section),
-            notes: drivers.map { note(on: $0, workloads) })
+            notes: testbed.notes + drivers.map { note(on: $0, workloads) })
         // Each dataset gets new servers, so that memory and caches hold nothing of another one.
         for dataset in workloads.map(\.dataset).distinct {
             try measure(workloads.filter { $0.dataset == dataset }, drivers, on: testbed, into: &report)

@@ -29,9 +29,15 @@ package final class Background<Value: Sendable>: Sendable {
     private let outcome: Mutex<Result<Value, any Error>> = Mutex(.failure(BenchFailure("a thread ended without a result")))
     private let running: DispatchGroup = DispatchGroup()
 
-    package init(_ work: @escaping @Sendable (LoadControl) throws -> Value) {
+    /// Runs the work on a new thread.
+    package convenience init(_ work: @escaping @Sendable (LoadControl) throws -> Value) {
+        self.init(on: { Thread.detachNewThread($0) }, work)
+    }
+
+    /// `schedule` hands the work to a thread.
+    init(on schedule: (@escaping @Sendable () -> Void) -> Void, _ work: @escaping @Sendable (LoadControl) throws -> Value) {
         running.enter()
-        Thread.detachNewThread { [self] in
+        schedule { [self] in
             let result = Result { try work(control) }
             outcome.withLock { $0 = result }
             running.leave()

@@ -47,7 +47,7 @@ package struct Recovery: ParsableArguments {
         let drivers = try systems.drivers(on: testbed)
         var report = FindingReport(
             title: "Crash recovery", subtitle: Testbed.subtitle(rounds: rounds), sections: scenarios.map(section),
-            notes: drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
+            notes: testbed.notes + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
         for round in 1...rounds {
             for scenario in scenarios {
                 // A single server has no followers.

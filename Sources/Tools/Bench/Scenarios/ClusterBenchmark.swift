@@ -64,7 +64,7 @@ package struct ClusterBenchmark: ParsableArguments {
             try require(sizes.allSatisfy(allowed.contains), "sizes: \(allowed.lowerBound) to \(allowed.upperBound) \(unit)")
         }
         let sections = scenarios.map { FindingReport.Section("\($0)", $0.plan.title, note: "", variantTitle: $0.plan.unit) }
-        var report = FindingReport(title: "A cluster", subtitle: Testbed.subtitle(rounds: rounds), sections: sections)
+        var report = FindingReport(title: "A cluster", subtitle: Testbed.subtitle(rounds: rounds), sections: sections, notes: testbed.notes)
         for round in 1...rounds {
             for scenario in scenarios {
                 for size in sizes.isEmpty ? scenario.plan.sizes : sizes {

@@ -68,7 +68,7 @@ struct ScalingScenarios {
     /// Each node leads a third of the shards. Only ten of them get writes.
     func idle(shards count: Int) throws -> Rows {
         let driver = driver(shards: count) { "leader: dc\($0 % 3 + 1)" }
-        let cluster = try Cluster(driver, in: testbed.directory)
+        let cluster = try Cluster(driver, on: testbed)
         let all = (1...count).map { "shard\($0)" }
         // The logs tell the elections, because polling the status of so many shards would keep the nodes busy.
         func elections() -> [[String]] {
@@ -112,7 +112,7 @@ struct ScalingScenarios {
         let shards = min(200, 10 * count, max(2, options.keys / 5))
         var driver = driver(shards: shards) { _ in "replicas: 3" }
         driver.nodeCount = count
-        let cluster = try Cluster(driver, in: testbed.directory)
+        let cluster = try Cluster(driver, on: testbed)
         // Keys of different sizes are different keys.
         let loads = try [16, 17].map { driver.load(try KeySpace(count: 5 * shards, size: $0, prefixes: prefixes(shards)), at: 1) }
         func time(_ load: LoadSettings, after event: () throws -> Void) throws -> Double {

@@ -7,18 +7,21 @@ final class Cluster {
     var driver: any SystemDriver
     let directory: String
     private let servers: LocalCluster<Int> = LocalCluster()
+    /// Nil unless syncs are delayed.
+    private let slowDisk: SlowDisk?
 
     /// With this program of util-linux, the kernel kills a server when the benchmark ends for any reason.
     private static let guardian: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
 
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
     /// because the benchmark would then fill and measure that server instead.
-    init(_ driver: any SystemDriver, in parent: String) throws {
+    init(_ driver: any SystemDriver, on testbed: Testbed) throws {
         for endpoint in driver.endpoints where (try? Server(endpoint, driver.peer, timeout: 1)) != nil {
             throw BenchFailure("\(endpoint), for \(driver.name), is in use: stop what listens there, or name other ports with --port")
         }
         self.driver = driver
-        directory = "\(parent)/\(driver.name.lowercased().filter { $0.isLetter || $0.isNumber })"
+        slowDisk = try testbed.syncDelay.map(SlowDisk.init)
+        directory = "\(testbed.directory)/\(driver.name.lowercased().filter { $0.isLetter || $0.isNumber })"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         try driver.prepare(directory)
     }
@@ -35,7 +38,12 @@ final class Cluster {
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
     func start(_ node: Int) throws {
-        try servers.start(node, Self.guardian + driver.command(node, directory), log: log(node))
+        let words: [String] = Self.guardian + driver.command(node, directory)
+        _ = try launch { [servers, log = log(node)] in try servers.start(node, words, log: log) }
+    }
+
+    private func launch(_ spawn: @escaping @Sendable () throws -> ChildProcess) throws -> ChildProcess {
+        try slowDisk?.launch(spawn) ?? spawn()
     }
 
     func startAll() throws {
@@ -59,7 +67,8 @@ final class Cluster {
     /// Runs a subcommand of the servers' program, and throws its last line if it fails. `meanwhile` is called once the command runs.
     func run(_ words: [String], meanwhile: (ChildProcess) throws -> Void = { _ in }) throws {
         let output = "\(directory)/\(words[0]).log"
-        let command = try ChildProcess(Self.guardian + [driver.program] + words, standardError: output)
+        let command = try launch { [program = driver.program] in try ChildProcess(Self.guardian + [program] + words, standardError: output)
+        }
         defer { command.killAndWait() }
         try meanwhile(command)
         if command.wait(seconds: 7200) != .exited(0) { throw BenchFailure("decree \(words[0]) has failed: \(Self.lastLine(output))") }
@@ -79,6 +88,10 @@ final class Cluster {
             }
         }
         for node in nodes { try waitUntilCurrent(node) }
+        // Such a system would be compared at full speed with systems that are slowed down.
+        if slowDisk?.totals.count == 0 {
+            throw BenchFailure("can't delay the syncs of \(driver.name): it has acknowledged writes without fsync or fdatasync")
+        }
     }
 
     /// Waits until a node has everything that the leader had a moment ago.
@@ -117,15 +130,21 @@ final class Cluster {
     /// Runs a load, and returns its figures with what the servers have used for it.
     func measure(_ load: () throws -> LoadOutcome) rethrows -> Measurement {
         let before = usage
+        let syncsBefore: SlowDisk.Totals? = slowDisk?.totals
         let outcome = try load()
         let after = usage
         let result = outcome.result
         let count = Double(max(1, outcome.completed))
-        let costs = [
+        var costs: [Figure] = [
             Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds),
             Figure("written per operation", (after.written - before.written) / count, .bytes), Figure("memory", after.peakMemory, .bytes),
             Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
         ]
+        if let syncsBefore, let syncs = slowDisk?.totals, syncs.count > syncsBefore.count {
+            let delayed: Double = Double(syncs.count - syncsBefore.count)
+            costs.append(Figure("syncs per operation", delayed / count, .ratio))
+            costs.append(Figure("mean sync delay", Double(syncs.nanoseconds - syncsBefore.nanoseconds) / 1000 / delayed, .microseconds))
+        }
         return Measurement([Figure("throughput", result.perSecond, .perSecond)] + result.latencyFigures + costs, errors: result.errors)
     }
 }

@@ -6,12 +6,15 @@ package struct Testbed {
     /// The `decree` executable.
     let program: String
     let directory: String
+    /// Nil leaves syncs as fast as the disk is.
+    var syncDelay: SyncDelay?
     /// Reports progress.
     let say: (String) -> Void
 
-    package init(program: String, directory: String, say: @escaping (String) -> Void) {
+    package init(program: String, directory: String, syncDelay: SyncDelay? = nil, say: @escaping (String) -> Void) {
         self.program = program
         self.directory = directory
+        self.syncDelay = syncDelay
         self.say = say
     }
 
@@ -29,7 +32,7 @@ package struct Testbed {
             Self.remove(path)
             interruptions.release()
         }
-        return try benchmark(Testbed(program: program, directory: path, say: say))
+        return try benchmark(Testbed(program: program, directory: path, syncDelay: syncDelay, say: say))
     }
 
     /// Retries, because servers that are still running may create more files.
@@ -39,11 +42,14 @@ package struct Testbed {
 
     /// Returns a new cluster that accepts writes.
     func start(_ driver: any SystemDriver) throws -> Cluster {
-        let cluster = try Cluster(driver, in: directory)
+        let cluster = try Cluster(driver, on: self)
         try cluster.startAll()
         try cluster.waitUntilWritable()
         return cluster
     }
+
+    /// What each report says about the testbed.
+    var notes: [String] { syncDelay.map { ["Each fsync and fdatasync of each server is delayed by \($0)."] } ?? [] }
 
     static func subtitle(rounds: Int) -> String {
         "\(ProcessInfo.processInfo.activeProcessorCount) processors, all servers and clients on one machine, every write synced before it is "

@@ -59,7 +59,7 @@ package struct Wan: ParsableArguments {
         let cluster = try testbed.start(driver)
         try cluster.wait("the preferred leaders", seconds: 60) { driver.leader(of: "shard1") == 0 && driver.leader(of: "shard2") == 1 }
         testbed.say("three datacenters serve; shards are led by dc1 and dc2")
-        var report = emptyReport
+        var report = emptyReport(notes: testbed.notes)
         let rounds = driver.rounds()
         try measure(driver, into: &report)
         let elections = Figure("elections", max(0, Int(driver.rounds()) - Int(rounds)))
@@ -99,7 +99,7 @@ package struct Wan: ParsableArguments {
         }
     }
 
-    private var emptyReport: FindingReport {
+    private func emptyReport(notes: [String]) -> FindingReport {
         FindingReport(
             title: "Three datacenters",
             subtitle: "Round trips of \(rtt.map { Text.number($0) }.joined(separator: "/")) ms, jitter of up to \(Text.number(jitter)) ms, "
@@ -112,6 +112,6 @@ package struct Wan: ParsableArguments {
                     "read", "Linearizable reads", note: "The bound: a round trip to the leader, which has a lease.", variantTitle: "shard"),
                 .init("local", "READONLY reads", note: "Answered by the client's own datacenter.", variantTitle: "shard"),
                 .init("relay", "The relay", note: "How late it delivers, and its CPU use. Elections count from when all nodes served."),
-            ])
+            ], notes: notes)
     }
 }
