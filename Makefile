@@ -38,7 +38,7 @@ DAMAGES ?= 10
 SCENARIOS ?= --all
 # For `make test` and `make mutants`.
 ONLY ?=
-# For `make bench` and `make bench-recovery`.
+# For `make bench`, `make bench-recovery` and `make bench-docs`.
 BENCH ?=
 # For `make bench-counts`.
 COUNTS ?= check
@@ -46,7 +46,7 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Counts
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test released test-upgrade test-past test-damage soak second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test released test-upgrade test-past test-damage soak second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-docs bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -141,6 +141,9 @@ bench: build ## measure writes and reads beside Redis, Valkey, Kvrocks and etcd,
 
 bench-recovery: build ## kill servers under load, and measure what clients see, beside the same systems (10 minutes; options: BENCH="--rounds 5")
 	.build/release/decree bench recovery --html bench-recovery.html --json bench-recovery.json $(BENCH)
+
+bench-docs: build ## measure all figures and plots of README.md and docs/performance.md, and rewrite them (10 minutes; needs Valkey, Kvrocks and etcd)
+	.build/release/decree bench overview --docs . --html bench-docs.html --json bench-docs.json $(BENCH)
 
 bench-counts: dependencies ## count what a command allocates, writes and syncs, and hold it against Benchmarks/Thresholds (options: COUNTS=update)
 	cd Benchmarks && $(SWIFT) package --allow-writing-to-package-directory benchmark thresholds $(COUNTS) --no-progress

@@ -79,6 +79,28 @@ extension ClusterTests {
         #expect(report.notes.contains { $0.hasSuffix("can't run get-pipelined, hgetall.") })
     }
 
+    /// It takes a minute and a half. The tests in `BenchTests` can't see whether the parts still name their figures as the docs expect.
+    @Test(.timeLimit(.minutes(10)), .enabled(if: Soak.isRunning)) func anOverviewHasEachFigureOfTheDocs() throws {
+        let root: String = NSTemporaryDirectory() + "decree-docs-\(UUID().uuidString)"
+        try FileManager.default.createDirectory(atPath: "\(root)/docs/plots", withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: root) }
+        let pages: [String: [GeneratedDocs.Block]] = Dictionary(grouping: GeneratedDocs.Block.allCases, by: \.page)
+        for (page, blocks) in pages {
+            let markers: String = blocks.map { "<!-- measured: \($0.rawValue) -->\n<!-- end -->\n" }.joined()
+            try markers.write(toFile: "\(root)/\(page)", atomically: true, encoding: .utf8)
+        }
+        let options: [String] = words("--systems decree --rounds 1 --seconds 1 --keys 200") + ["--docs", root]
+        #expect(try measure(Overview.parse(options).run).failures.isEmpty)
+        for page in pages.keys {
+            let text: String = try String(contentsOfFile: "\(root)/\(page)", encoding: .utf8)
+            #expect(text.contains("| --- |") && !text.contains("–"), "\(text)")
+        }
+        let bars: [Int] = try GeneratedDocs.Chart.allCases.map { chart in
+            try String(contentsOfFile: "\(root)/\(chart.path)", encoding: .utf8).ranges(of: "height=\"16.0\"").count
+        }
+        #expect(bars == [6, 2, 6, 2])
+    }
+
     @Test(.timeLimit(.minutes(2))) func noWriteIsFasterThanTheDistancesAllow() throws {
         let writes = try measure(Wan.parse(words("--rtt 4 6 8 --seconds 1")).run).findings.filter { $0.scenario == "write" }
         let medians: [Double] = writes.flatMap(\.figures).filter { $0.name == "p50" }.map(\.value)

@@ -11,7 +11,9 @@ struct BenchCommand: ParsableCommand {
         discussion: """
             Against Decree, Redis or Valkey alike: decree bench run --endpoint 127.0.0.1:7001 --clients 64 --mix ycsb-b
             """,
-        subcommands: [BenchRun.self, BenchCompare.self, BenchRecovery.self, BenchWan.self, BenchCluster.self, BenchEcho.self],
+        subcommands: [
+            BenchRun.self, BenchCompare.self, BenchRecovery.self, BenchWan.self, BenchCluster.self, BenchOverview.self, BenchEcho.self,
+        ],
         defaultSubcommand: BenchRun.self)
 }
 

@@ -54,10 +54,22 @@ struct BenchCluster: ParsableCommand {
     @OptionGroup var benchmark: ClusterBenchmark
     @OptionGroup var testbed: TestbedOptions
 
-    func run() throws {
-        let failures = try testbed.run(benchmark.run).failures
-        guard failures.isEmpty else { throw ExitFailure.unavailable("out of bounds: " + failures.joined(separator: "; ")) }
-    }
+    func run() throws { try testbed.runChecked(benchmark.run) }
+}
+
+struct BenchOverview: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "overview",
+        abstract: "The figures of the manual in one run: throughput, latency and recovery beside other stores, shards, and operations.",
+        discussion: """
+            Runs compare, recovery, wan and cluster, and prints the command of each part. Takes about ten minutes. Only the slow parts \
+            have --sync-delay, which is 2ms by default. Fails, and leaves the docs as they are, if a key or a write is lost.
+            """)
+
+    @OptionGroup var benchmark: Overview
+    @OptionGroup var testbed: TestbedOptions
+
+    func run() throws { try testbed.runChecked(benchmark.run) }
 }
 
 /// The options of all benchmarks that start their own servers.
@@ -69,6 +81,12 @@ struct TestbedOptions: ParsableArguments {
     var syncDelay: String?
 
     @OptionGroup var output: ReportOptions
+
+    /// Fails after the report if a figure is out of its bounds.
+    func runChecked(_ benchmark: (Testbed) throws -> FindingReport) throws {
+        let failures: [String] = try run(benchmark).failures
+        guard failures.isEmpty else { throw ExitFailure.unavailable("out of bounds: " + failures.joined(separator: "; ")) }
+    }
 
     @discardableResult
     func run(_ benchmark: (Testbed) throws -> FindingReport) throws -> FindingReport {

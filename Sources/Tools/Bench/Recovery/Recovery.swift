@@ -29,6 +29,9 @@ package struct Recovery: ParsableArguments {
     @Option(help: "Connections of the loads.")
     var clients: Int = 32
 
+    @Option(help: ArgumentHelp("After so long a client gives up a checked write, and goes on at the next node.", valueName: "seconds"))
+    var timeout: Double = 10
+
     @Option(help: ArgumentHelp("How long the follower is away.", valueName: "seconds"))
     var away: Double = 5
 
@@ -44,6 +47,7 @@ package struct Recovery: ParsableArguments {
         try require((sizes + [rounds, keys, clients]).allSatisfy { $0 >= 1 }, "rounds, sizes, keys and clients: at least 1")
         try require(
             rate >= 1 && away > 0 && killSeconds > 0 && valueSize >= 20, "rate, away and kill-seconds: above 0; value-size: from 20")
+        try require(timeout > 0 && timeout <= 3600, "timeout: above 0, up to 3600")
         let drivers = try systems.drivers(on: testbed)
         var report = FindingReport(
             title: "Crash recovery", subtitle: Testbed.subtitle(rounds: rounds), sections: scenarios.map(section),

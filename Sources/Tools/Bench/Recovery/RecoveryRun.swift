@@ -165,6 +165,7 @@ struct RecoveryRun {
         var events: Events = []
         load.isChecked = true
         load.rate = rate
+        load.timeout = options.timeout
         return (try load.run { _ in try body(&events) }, events)
     }
 

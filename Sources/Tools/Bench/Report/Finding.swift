@@ -68,7 +68,7 @@ package struct Measurement {
 
 /// The results of one scenario for one system in one round.
 package struct Finding: Encodable, Sendable {
-    package let scenario: String
+    package internal(set) var scenario: String
     let system: String
     /// The varied parameter: as text for tables, and as a number if plots can use it as their x axis.
     let variant: String
@@ -78,6 +78,15 @@ package struct Finding: Encodable, Sendable {
     package let errors: [String: Int]
     let timeline: [LoadResult.Point]
     let marks: [Plot.Mark]
+}
+
+extension [Figure] {
+    /// The median of one figure's rounds, as text. For counts it is the sum, because a median would hide single lost writes.
+    var summary: String? {
+        guard let unit = first?.unit else { return nil }
+        let values: [Double] = map(\.value)
+        return unit.text(unit == .count ? values.reduce(0, +) : values.median)
+    }
 }
 
 extension [Double] {

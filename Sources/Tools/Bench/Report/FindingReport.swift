@@ -22,10 +22,10 @@ package struct FindingReport: Encodable {
     private enum CodingKeys: CodingKey { case title, subtitle, findings, notes }
 
     private let title: String
-    private let subtitle: String
-    private let sections: [Section]
+    let subtitle: String
+    private var sections: [Section]
     /// What a reader must know to compare the figures, such as each system's guarantees.
-    package let notes: [String]
+    package private(set) var notes: [String]
     package private(set) var findings: [Finding] = []
 
     package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
@@ -41,6 +41,19 @@ package struct FindingReport: Encodable {
                 scenario: scenario, system: system, variant: size.map { Text.number($0) } ?? measured.variant,
                 variantNumber: size.map(Double.init),
                 round: round, figures: measured.figures, errors: measured.errors, timeline: measured.timeline, marks: measured.marks))
+    }
+
+    /// Adds another benchmark's report as a part of this one. Its scenarios become `part/scenario`. Its notes may not hold for the
+    /// other parts, so only its command stands for them.
+    package mutating func append(_ other: FindingReport, as part: String, command: String) {
+        sections += other.sections.map {
+            Section("\(part)/\($0.scenario)", "\($0.title) (\(part))", note: $0.note, variantTitle: $0.variantTitle)
+        }
+        for var finding in other.findings {
+            finding.scenario = "\(part)/\(finding.scenario)"
+            findings.append(finding)
+        }
+        notes.append("\(part): \(command)")
     }
 
     /// The figures that fail a check.
@@ -90,15 +103,11 @@ package struct FindingReport: Encodable {
             }
     }
 
-    /// The median over all rounds. For times, also the worst value if there are several rounds. For counts, the sum instead, because a
-    /// median would hide single lost writes.
+    /// For times, also the worst value if there are several rounds.
     private func cell(_ figures: [Figure]) -> String {
-        guard let unit = figures.first?.unit else { return "" }
-        let values = figures.map(\.value)
-        if unit == .count { return unit.text(values.reduce(0, +)) }
-        let median = unit.text(values.median)
-        guard unit == .seconds, values.count > 1, let worst = values.max() else { return median }
-        return "\(median) (worst \(unit.text(worst)))"
+        guard let summary = figures.summary else { return "" }
+        guard figures[0].unit == .seconds, figures.count > 1, let worst = figures.map(\.value).max() else { return summary }
+        return "\(summary) (worst \(Text.seconds(worst)))"
     }
 
     // Plots

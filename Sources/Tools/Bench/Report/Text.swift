@@ -53,6 +53,19 @@ package enum Text {
         return value < 0 ? "-" + text : text
     }
 
+    /// Joins items as `a, b and c`.
+    static func list(_ items: [String]) -> String {
+        guard let last = items.last, items.count > 1 else { return items.joined() }
+        return items.dropLast().joined(separator: ", ") + " and " + last
+    }
+
+    /// The first row contains the headings. All columns but the first are right-aligned.
+    static func markdownTable(_ rows: [[String]]) -> String {
+        guard let head = rows.first else { return "" }
+        let rule: [String] = head.indices.map { $0 == 0 ? "---" : "---:" }
+        return ([head, rule] + rows.dropFirst()).map { "| " + $0.joined(separator: " | ") + " |" }.joined(separator: "\n")
+    }
+
     /// A table with aligned columns. The first column is left-aligned, the others are right-aligned.
     package static func table(_ rows: [[String]]) -> String {
         let columns = rows.map(\.count).max() ?? 0

@@ -15,5 +15,8 @@ package struct SyncDelay: Hashable, Sendable, CustomStringConvertible {
         return number == 0 ? nil : SyncDelay(nanoseconds: UInt64((number * unit.nanoseconds).rounded()))
     }
 
+    /// The value of `--sync-delay`.
+    var argument: String { description.replacing(" ", with: "").replacing("µ", with: "u") }
+
     package var description: String { Text.duration(Double(nanoseconds) / 1000, digits: Text.short) }
 }

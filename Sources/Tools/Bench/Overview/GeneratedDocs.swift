@@ -1,0 +1,53 @@
+import Foundation
+
+/// The pages and plots of a checkout that an overview rewrites. In a page it replaces only what stands between the lines
+/// `<!-- measured: NAME -->` and `<!-- end -->`.
+package struct GeneratedDocs {
+    package enum Block: String, CaseIterable {
+        case headline, setup, load, recovery, wan, large, operations
+
+        package var page: String { self == .headline ? "README.md" : "docs/performance.md" }
+    }
+
+    package enum Chart: String, CaseIterable {
+        case throughput, latency, shards, recovery
+
+        package var path: String { "docs/plots/\(rawValue).svg" }
+    }
+
+    private let root: String
+
+    /// Throws an error unless each block has its place and each folder can be written.
+    package init(root: String) throws {
+        self.root = root
+        _ = try pages { _ in "" }
+        for path in Block.allCases.map(\.page) + Chart.allCases.map(\.path) {
+            let folder: String = URL(fileURLWithPath: "\(root)/\(path)").deletingLastPathComponent().path
+            guard access(folder, W_OK) == 0 else { throw BenchFailure.usage("can't write into \(folder): \(Socket.lastError)") }
+        }
+    }
+
+    /// Reads the pages again, since they may have been edited during the run.
+    package func write(_ figures: OverviewFigures) throws {
+        let files: [(path: String, text: String)] = try pages(figures.markdown) + Chart.allCases.map { ($0.path, figures.chart($0).svg) }
+        for (path, text) in files { try text.write(toFile: "\(root)/\(path)", atomically: true, encoding: .utf8) }
+    }
+
+    private func pages(_ markdown: (Block) -> String) throws -> [(path: String, text: String)] {
+        try Block.allCases.map(\.page).distinct.map { page in
+            guard let text = try? String(contentsOfFile: "\(root)/\(page)", encoding: .utf8) else {
+                throw BenchFailure.usage("can't read \(root)/\(page): --docs takes a checkout of Decree")
+            }
+            var lines: [String] = text.components(separatedBy: "\n")
+            for block in Block.allCases where block.page == page {
+                let opening: String = "<!-- measured: \(block.rawValue) -->"
+                // Without its end, a block would take the text up to the next block's end with it.
+                guard let first = lines.firstIndex(of: opening), lines.lastIndex(of: opening) == first,
+                    let last = lines[(first + 1)...].firstIndex(where: { $0.hasPrefix("<!--") }), lines[last] == "<!-- end -->"
+                else { throw BenchFailure.usage("\(root)/\(page) needs one line \(opening), and then a line <!-- end -->") }
+                lines.replaceSubrange(first + 1..<last, with: ["", markdown(block), ""])
+            }
+            return (page, lines.joined(separator: "\n"))
+        }
+    }
+}

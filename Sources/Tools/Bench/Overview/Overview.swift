@@ -1,0 +1,119 @@
+import ArgumentParser
+
+/// Runs the other benchmarks with the options that docs/performance.md needs, and writes its figures and plots.
+package struct Overview: ParsableArguments {
+    /// One run of another benchmark. In the report, its name prefixes the names of its scenarios.
+    package enum Part: String, CaseIterable, ExpressibleByArgument {
+        case writes, slowWrites = "slow-writes", loads, latency, slowLatency = "slow-latency", shards, recovery, wan, large, operations
+
+        var delaysSyncs: Bool { self == .slowWrites || self == .slowLatency }
+    }
+
+    private struct Plan {
+        /// The words after `decree bench`.
+        let words: [String]
+        let run: (Testbed) throws -> FindingReport
+    }
+
+    @Option(help: ArgumentHelp("A checkout of Decree, whose README.md and docs get the figures and plots.", valueName: "dir"))
+    var docs: String?
+
+    @Option(parsing: .upToNextOption, help: "What is measured. The docs need all parts.")
+    var parts: [Part] = Part.allCases
+
+    @Option(parsing: .upToNextOption, help: "As of decree bench compare.")
+    var systems: [String] = ["decree", "valkey", "kvrocks", "etcd"]
+
+    @Option(help: "How often the comparisons are done; plots show medians and ranges.")
+    var rounds: Int = 3
+
+    // Decree writes its tables every 5 s. A shorter load would leave that cost out.
+    @Option(help: "How long SET is measured. Other loads take a part of that.")
+    var seconds: Double = 5
+
+    @Option(help: "How many keys there are. Restarts, large keys, the backup and the split scale with it.")
+    var keys: Int = 50_000
+
+    @Option(help: "The first of 400 ports on 127.0.0.1.")
+    var port: Int = 17_000
+
+    package init() {}
+
+    /// The testbed's sync delay applies only to the slow parts.
+    package func run(on testbed: Testbed) throws -> FindingReport {
+        try require(rounds >= 1 && (0.1...1000).contains(seconds), "rounds: at least 1; seconds: 0.1 to 1000")
+        try require((100...5_000_000).contains(keys), "keys: 100 to 5000000")
+        try require(docs == nil || Set(parts) == Set(Part.allCases), "the docs need all parts")
+        try require(docs == nil || systems.contains("decree"), "the docs need decree among the systems")
+        // Whatever can be refused is refused before the first of many minutes.
+        let drivers: [any SystemDriver] = try Systems.parse(["--systems"] + systems.distinct + ["--port=\(port)"]).drivers(on: testbed)
+        guard docs == nil || drivers.count == systems.distinct.count else {
+            throw BenchFailure("the docs would lose a system: install it, or name the others with --systems")
+        }
+        let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
+        let delay: SyncDelay = testbed.syncDelay ?? SyncDelay(nanoseconds: 2_000_000)
+        if parts.contains(where: \.delaysSyncs) { _ = try SlowDisk(delay) }
+        var report: FindingReport = FindingReport(
+            title: "Overview", subtitle: try Machine(testbed: testbed).description(drivers), sections: [],
+            notes: drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
+        let start: UInt64 = Clock.now()
+        for part in parts.distinct {
+            guard let plan = try plan(part) else { continue }
+            var partTestbed: Testbed = testbed
+            partTestbed.syncDelay = part.delaysSyncs ? delay : nil
+            let command: String = (["decree bench"] + plan.words + (part.delaysSyncs ? ["--sync-delay", delay.argument] : []))
+                .joined(separator: " ")
+            testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s, \(part.rawValue): \(command)")
+            report.append(try plan.run(partTestbed), as: part.rawValue, command: command)
+        }
+        testbed.say("\(Int(Clock.seconds(Clock.now() - start))) s: all parts are measured")
+        // A failed check must not become a published figure.
+        guard report.failures.isEmpty else { return report }
+        do {
+            try pages?.write(OverviewFigures(report, options: self, delay: delay))
+        } catch {
+            // The caller prints no report after an error, and the measurements would be lost.
+            testbed.say(report.text)
+            throw error
+        }
+        return report
+    }
+
+    /// Nil if none of the systems takes part.
+    private func plan(_ part: Part) throws -> Plan? {
+        let compare: String = "compare --rounds \(rounds) --systems \(systems.distinct.joined(separator: " "))"
+        let short: String = Text.short(0.3 * seconds)
+        let recovering: [String] = systems.distinct.filter { $0 != "kvrocks" }
+        let hasDecree: Bool = systems.contains("decree")
+        switch part {
+        case .writes, .slowWrites:
+            return try plan("\(compare) --workloads set --keys \(keys) --seconds \(Text.short(seconds))", Comparison.run)
+        case .loads:
+            let workloads: String = "get get-pipelined set-pipelined script-limiter"
+            return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(short)", Comparison.run)
+        case .latency, .slowLatency:
+            return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
+        case .recovery where !recovering.isEmpty:
+            let names: String = recovering.joined(separator: " ")
+            // Without a short timeout, all clients of etcd can wait for 7 s on requests to the dead leader, long after the election.
+            let scenarios: String = "--scenarios leader all --sizes \(keys / 5) --timeout 0.5"
+            return try plan("recovery --rounds \(rounds) --systems \(names) \(scenarios)", Recovery.run)
+        case .shards where hasDecree:
+            let sizes: String = "--sizes 1 8 64 --keys \(keys) --seconds \(Text.short(seconds))"
+            return try plan("cluster --rounds \(rounds) --scenarios shards \(sizes)", ClusterBenchmark.run)
+        case .wan where hasDecree:
+            return try plan("wan --seconds \(Text.short(seconds))", Wan.run)
+        case .large where hasDecree:
+            return try plan("cluster --scenarios large --types hash zset --sizes \(2 * keys)", ClusterBenchmark.run)
+        case .operations where hasDecree:
+            let sizes: String = "--sizes \(max(1, keys / 500)) --keys 100 --seconds \(short) --rest 0.1"
+            return try plan("cluster --scenarios backup split \(sizes)", ClusterBenchmark.run)
+        case .recovery, .shards, .wan, .large, .operations: return nil
+        }
+    }
+
+    private func plan<Options: ParsableArguments>(_ line: String, _ run: (Options) -> (Testbed) throws -> FindingReport) throws -> Plan {
+        let words: [String] = line.split(separator: " ").map(String.init)
+        return Plan(words: words, run: run(try Options.parse(words.dropFirst() + ["--port=\(port)"])))
+    }
+}

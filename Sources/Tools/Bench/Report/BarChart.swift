@@ -1,0 +1,90 @@
+/// Panels of horizontal bars, as an SVG file of its own. Each panel has its own linear scale, and each bar shows its value.
+struct BarChart {
+    struct Bar {
+        let name: String
+        /// One value for each round; there is at least one. The bar shows their median, and a line shows their range.
+        let values: [Double]
+        let unit: Figure.Unit
+        let isHighlighted: Bool
+
+        var label: String { unit.text(values.median) }
+    }
+
+    struct Panel {
+        let title: String
+        let bars: [Bar]
+    }
+
+    let title: String
+    /// Two panels share a row.
+    let panels: [Panel]
+
+    init(_ title: String, _ panels: [Panel]) {
+        self.title = title
+        self.panels = panels.filter { !$0.bars.isEmpty }
+    }
+
+    private static let margin: Double = 20
+    private static let panelWidth: Double = 400
+    private static let nameWidth: Double = 76
+    private static let barWidth: Double = 228
+    private static let lineHeight: Double = 24
+
+    /// The background is opaque, since an image can't know whether its page is dark.
+    var svg: String {
+        var parts: [String] = [Self.text(title, x: Self.margin, y: 28, #"font-size="16" font-weight="600""#)]
+        var top: Double = 60
+        for first in stride(from: 0, to: panels.count, by: 2) {
+            let row: ArraySlice<Panel> = panels[first...].prefix(2)
+            for (column, panel) in row.enumerated() {
+                parts += Self.draw(panel, left: Self.margin + Double(column) * Self.panelWidth, top: top)
+            }
+            top += Double(row.map(\.bars.count).max() ?? 0) * Self.lineHeight + 40
+        }
+        let width: Int = Int(Self.margin + 2 * Self.panelWidth)
+        let height: Int = Int(top - 16)
+        return """
+            <svg xmlns="http://www.w3.org/2000/svg" width="\(width)" height="\(height)" viewBox="0 0 \(width) \(height)" role="img" \
+            font-family="system-ui, sans-serif" font-size="13" fill="#1d2430">
+            <title>\(HTML.escaped(title))</title>
+            <desc>\(HTML.escaped(description))</desc>
+            <rect width="\(width)" height="\(height)" rx="8" fill="#fff"/>
+            \(parts.joined(separator: "\n"))
+            </svg>
+
+            """
+    }
+
+    /// The values as text, for screen readers and for diffs.
+    private var description: String {
+        panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined() + "\n"
+    }
+
+    private static func draw(_ panel: Panel, left: Double, top: Double) -> [String] {
+        let axis: Axis = Axis(panel.bars.flatMap(\.values), .linear, label: Text.short)
+        let origin: Double = left + nameWidth
+        func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * barWidth }
+        var parts: [String] = [text(panel.title, x: left, y: top, #"font-weight="600""#)]
+        for (index, bar) in panel.bars.enumerated() {
+            let middle: Double = top + 20 + Double(index) * lineHeight
+            parts.append(text(bar.name, x: origin - 8, y: middle + 4.5, #"text-anchor="end""#))
+            parts.append(box(from: origin, to: x(bar.values.median), middle: middle, height: 16, bar.isHighlighted ? "#3b82f6" : "#b4bcc9"))
+            if bar.values.count > 1 {
+                parts.append(box(from: x(bar.values.min()), to: x(bar.values.max()), middle: middle, height: 1.5, "#1d2430"))
+            }
+            parts.append(text(bar.label, x: x(bar.values.max()) + 6, y: middle + 4.5, #"text-anchor="start""#))
+        }
+        return parts
+    }
+
+    private static func box(from left: Double, to right: Double, middle: Double, height: Double, _ color: String) -> String {
+        #"<rect x="\#(number(left))" y="\#(number(middle - height / 2))" width="\#(number(max(1, right - left)))" "#
+            + #"height="\#(number(height))" fill="\#(color)"/>"#
+    }
+
+    private static func text(_ text: String, x: Double, y: Double, _ attributes: String) -> String {
+        #"<text x="\#(number(x))" y="\#(number(y))" \#(attributes)>\#(HTML.escaped(text))</text>"#
+    }
+
+    private static func number(_ position: Double) -> String { Text.plain(position, digits: 1) }
+}

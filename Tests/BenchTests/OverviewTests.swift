@@ -1,0 +1,121 @@
+import ArgumentParser
+import Bench
+import Foundation
+import Testing
+
+@Suite("The figures of the docs")
+final class OverviewTests {
+    private let root: String = NSTemporaryDirectory() + "decree-docs-\(UUID().uuidString)"
+
+    init() throws {
+        try FileManager.default.createDirectory(atPath: "\(root)/docs/plots", withIntermediateDirectories: true)
+        for (page, blocks) in Dictionary(grouping: GeneratedDocs.Block.allCases, by: \.page) {
+            try write(blocks.map { "before\n<!-- measured: \($0.rawValue) -->\nstale\n<!-- end -->\nafter\n" }.joined(), to: page)
+        }
+    }
+
+    deinit {
+        try? FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test("The repository's pages have a place for each block")
+    func repository() throws {
+        let checkout: URL = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().appendingPathComponent("../../..").standardized
+        for page in Set(GeneratedDocs.Block.allCases.map(\.page)) {
+            try write(String(contentsOf: checkout.appendingPathComponent(page), encoding: .utf8), to: page)
+        }
+        try publish("writes", "set", [("Decree", Figure("p99", 123_456, .microseconds))])
+        #expect(try read("docs/performance.md").contains("| Decree | 123 ms |"))
+    }
+
+    @Test("A page keeps its own text, and gets ratios of medians however often it is written")
+    func page() throws {
+        let rates: [(String, Double)] = [("Decree", 100), ("Decree", 900), ("Decree", 300), ("Valkey", 200), ("etcd", 0)]
+        for _ in 0..<2 { try publish("writes", "set", rates.map { ($0, Figure("throughput", $1, .perSecond)) }) }
+        let expected: String = """
+            before
+            <!-- measured: headline -->
+
+            | Decree's throughput relative to | Valkey | etcd |
+            | --- | ---: | ---: |
+            | `SET` | 1.5 × | – |
+            | `SET`, 3 ms more for each sync | – | – |
+            | `GET` | – | – |
+
+            <!-- end -->
+            after
+
+            """
+        #expect(try read("README.md") == expected)
+    }
+
+    @Test("A plot escapes names, and its bars are as long as their medians")
+    func plot() throws {
+        let outages: [(String, Double)] = [("Decree", 0.1), ("Decree", 0.5), ("Decree", 0.9), ("<A & B>", 2)]
+        try publish("recovery", "leader", outages.map { ($0, Figure("outage", $1, .seconds)) })
+        let svg: String = try read("docs/plots/recovery.svg")
+        #expect(svg.contains(">500 ms</text>") && svg.contains(">&lt;A &amp; B&gt;</text>") && !svg.contains("nan"))
+        let widths: [Double] = svg.matches(of: /width="([\d.]+)" height="16.0"/).compactMap { Double($0.1) }
+        try #require(widths.count == 2)
+        #expect(abs(widths[1] / widths[0] - 4) < 0.01)
+    }
+
+    @Test("A load without a success has no latency")
+    func noLatency() throws {
+        try publish("latency", "set", [("Decree", Figure("p50", 500, .microseconds)), ("Valkey", Figure("p50", 0, .microseconds))])
+        let svg: String = try read("docs/plots/latency.svg")
+        #expect(svg.contains("Decree") && !svg.contains("Valkey"))
+    }
+
+    @Test("Lost writes of all rounds are added up")
+    func lostWrites() throws {
+        try publish("recovery", "leader", [0, 1, 0].map { ("Decree", Figure("lost writes", $0, .count)) })
+        #expect(try read("docs/performance.md").contains("| Decree | – | 1 | – |"))
+    }
+
+    @Test("The page names errors, except those that kills cause", arguments: [("writes", true), ("recovery", false)])
+    func errors(part: String, isNamed: Bool) throws {
+        try publish(part, "set", [("Decree", Figure("p50", 1, .microseconds))], errors: ["BUSY": 7])
+        #expect(try read("docs/performance.md").contains("BUSY 7") == isNamed)
+    }
+
+    @Test(
+        "Broken markers are refused before anything is measured",
+        arguments: [
+            "", "<!-- measured: headline -->\n", "<!-- measured: headline -->\n<!-- measured: other -->\n<!-- end -->\n",
+            String(repeating: "<!-- measured: headline -->\n<!-- end -->\n", count: 2),
+        ])
+    func markers(text: String) throws {
+        try write(text, to: "README.md")
+        #expect(refusal("--systems decree --docs \(root)")?.contains("README.md needs one line") == true)
+    }
+
+    @Test(
+        "Wrong options are refused",
+        arguments: [
+            ("--parts wan --docs .", "all parts"), ("--systems etcd --docs .", "need decree"), ("--systems other", "is no system"),
+            ("--rounds 0", "rounds"), ("--seconds nan", "seconds"), ("--keys 5", "keys"), ("--systems decree --docs /absent", "checkout"),
+        ])
+    func options(line: String, complaint: String) { #expect(refusal(line)?.contains(complaint) == true) }
+
+    private func refusal(_ options: String) -> String? {
+        let testbed: Testbed = Testbed(program: "/bin/false", directory: root, say: { _ in })
+        let words: [String] = options.split(separator: " ").map(String.init)
+        return #expect(throws: BenchFailure.self) { try Overview.parse(words).run(on: testbed) }?.description
+    }
+
+    /// Each figure is one round of a system.
+    private func publish(_ part: String, _ scenario: String, _ figures: [(String, Figure)], errors: [String: Int] = [:]) throws {
+        var measured: FindingReport = FindingReport(title: "t", subtitle: "s", sections: [])
+        var report: FindingReport = measured
+        for (system, figure) in figures { measured.add(Measurement([figure], errors: errors), scenario, system) }
+        report.append(measured, as: part, command: "c")
+        let delay: SyncDelay = try #require(try SyncDelay.parse("3ms"))
+        try GeneratedDocs(root: root).write(OverviewFigures(report, options: Overview.parse([]), delay: delay))
+    }
+
+    private func read(_ path: String) throws -> String { try String(contentsOfFile: "\(root)/\(path)", encoding: .utf8) }
+    private func write(_ text: String, to path: String) throws {
+        try text.write(toFile: "\(root)/\(path)", atomically: true, encoding: .utf8)
+    }
+}
