@@ -12,6 +12,7 @@ struct Machine {
     #endif
 
     func description(_ drivers: [any SystemDriver]) throws -> String {
+        try FileManager.default.createDirectory(atPath: testbed.directory, withIntermediateDirectories: true)
         let system: ProcessInfo = ProcessInfo.processInfo
         let model: String = text(ofFile: "/proc/cpuinfo").firstMatch(of: /model name\s*: (.+)/).map { " (\($0.1))" } ?? ""
         let kernel: OperatingSystemVersion = system.operatingSystemVersion
