@@ -82,7 +82,7 @@ package struct Overview: ParsableArguments {
     /// Nil if none of the systems takes part.
     private func plan(_ part: Part) throws -> Plan? {
         let compare: String = "compare --rounds \(rounds) --systems \(systems.distinct.joined(separator: " "))"
-        let short: String = Text.short(0.3 * seconds)
+        let short: String = Text.short(seconds / 4)
         let recovering: [String] = systems.distinct.filter { $0 != "kvrocks" }
         let hasDecree: Bool = systems.contains("decree")
         switch part {
@@ -104,9 +104,9 @@ package struct Overview: ParsableArguments {
         case .wan where hasDecree:
             return try plan("wan --seconds \(Text.short(seconds))", Wan.run)
         case .large where hasDecree:
-            return try plan("cluster --scenarios large --types hash zset --sizes \(2 * keys)", ClusterBenchmark.run)
+            return try plan("cluster --scenarios large --types hash zset --sizes \(keys)", ClusterBenchmark.run)
         case .operations where hasDecree:
-            let sizes: String = "--sizes \(max(1, keys / 500)) --keys 100 --seconds \(short) --rest 0.1"
+            let sizes: String = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(short) --rest 0.1"
             return try plan("cluster --scenarios backup split \(sizes)", ClusterBenchmark.run)
         case .recovery, .shards, .wan, .large, .operations: return nil
         }
