@@ -81,10 +81,29 @@ extension [UInt8] {
 
     /// The same between a tag and further bytes, with one allocation.
     package init(tag: UInt8, ordered number: UInt64, _ rest: [UInt8] = []) {
-        self.init(unsafeUninitializedCapacity: 9 + rest.count) { bytes, count in
-            bytes[0] = tag
-            UnsafeMutableRawBufferPointer(bytes).storeBytes(of: number.bigEndian, toByteOffset: 1, as: UInt64.self)
-            count = bytes[9...].initialize(fromContentsOf: rest)
+        self.init(headCount: 9, rest) { head in
+            head[0] = tag
+            head.storeBytes(of: number.bigEndian, toByteOffset: 1, as: UInt64.self)
+        }
+    }
+
+    package init(ordered number: UInt64, _ rest: [UInt8]) {
+        self.init(headCount: 8, rest) { $0.storeBytes(of: number.bigEndian, as: UInt64.self) }
+    }
+
+    package init(tag: UInt8, _ second: UInt8, _ rest: [UInt8]) {
+        self.init(headCount: 2, rest) { head in
+            head[0] = tag
+            head[1] = second
+        }
+    }
+
+    /// The bytes are joined on the stack: `init(unsafeUninitializedCapacity:)` looks up the array's type each time, which costs more than a copy.
+    @inline(__always) private init(headCount: Int, _ rest: [UInt8], _ writeHead: (UnsafeMutableRawBufferPointer) -> Void) {
+        self = withUnsafeTemporaryAllocation(byteCount: headCount + rest.count, alignment: 8) { bytes in
+            writeHead(bytes)
+            rest.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: bytes[headCount...]).copyMemory(from: $0) }
+            return [UInt8](UnsafeRawBufferPointer(bytes))
         }
     }
 

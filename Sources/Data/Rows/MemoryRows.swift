@@ -153,6 +153,7 @@ extension MemoryRows {
     }
 
     package var nextCollection: UInt64 { largestID + 1 }
+    package var countsWork: Bool { false }
 
     package mutating func reserveCollection() -> UInt64 {
         largestID += 1

@@ -31,6 +31,10 @@ package protocol ReadableRows {
     func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]?
     /// The first elements of the range, at most `limit`.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
+    /// The first element of a range in an index that each write to the collection searches. A table caches such ranges.
+    func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
+    /// Whether a `WorkLimit` may count the calls. Then the calls that a write makes are part of the log's format, and it must not save any.
+    var countsWork: Bool { get }
     /// The number of the next collection that is made.
     var nextCollection: UInt64 { get }
     /// False only if none of these keys has had a row with an id above `id`. Replicas may answer differently, so no write may ask.
@@ -105,6 +109,12 @@ extension Rows {
 
 extension ReadableRows {
     package func mayHaveMade(_ keys: [Key], after id: UInt64) -> Bool { largestID > id }
+
+    package var countsWork: Bool { true }
+
+    package func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
+        try elements(in: range, of: collection, limit: 1).first
+    }
 
     package func size(of database: Database) -> UInt64 {
         database == .first ? count &- UInt64(bitPattern: others.total) : UInt64(bitPattern: others[database])

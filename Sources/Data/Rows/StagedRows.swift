@@ -28,6 +28,7 @@ package struct StagedRows: Rows {
     package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedCount) }
     package var others: OtherDatabases { isCleared ? addedOthers : base.others + addedOthers }
     package var largestID: UInt64 { base.largestID }
+    package var countsWork: Bool { limit != nil || base.countsWork }
 
     /// The log's time is that of the whole transaction.
     package mutating func advance(to time: UInt64) {}

@@ -1,11 +1,13 @@
 import Rows
 
-/// A collection while a command changes it. Its elements change at once, and its key's row follows with `finish`.
+/// A collection while a command changes it. Its elements change at once. Its key's row, and a sorted set's boundaries, follow with `finish`.
 struct OpenCollection {
     let key: [UInt8]
     var header: Collection
     /// A lower bound for the entries of a sorted set. Without it, each removal would scan past all earlier removals of its command again.
     var lowestEntry: [UInt8] = []
+    /// Changes of a sorted set that its boundaries lack until `finish`.
+    var rankChanges: [RankIndex.Change] = []
     /// TTLs of a hash's fields have changed. Until `finish`, its details are only a lower bound of the earliest one.
     var hasOtherExpiry: Bool = false
     /// The key has no row yet.
@@ -75,10 +77,16 @@ struct OpenCollection {
         if header.count == 0, header.kind != .stream {
             if !isNew { _ = try rows.remove(key) }
         } else {
-            var header: Collection = header
+            var header: Collection = try rankChanges.isEmpty ? header : settledHeader(in: &rows)
             if hasOtherExpiry { header.details = try rows.earliestExpiry(of: header) }
             try rows.put(key, header, expiry: expiry, slot: slot)
         }
+    }
+
+    private func settledHeader(in rows: inout some Rows) throws -> Collection {
+        var settled: OpenCollection = self
+        try RankIndex.settle(&settled, &rows)
+        return settled.header
     }
 }
 

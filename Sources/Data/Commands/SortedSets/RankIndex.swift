@@ -15,7 +15,8 @@ enum RankIndex {
     /// What it costs to add or remove one member by itself.
     static let changeWork: Int = 3 * Work.lookUp + 4 * Work.write
 
-    static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order) + member }
+    static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.order, member) }
+    private static func subkey(_ score: Score, _ member: Bytes) -> Bytes { Bytes(tag: entryTag, ordered: score.order, member) }
     static func member(_ entry: Bytes) -> Bytes { Bytes(entry.dropFirst(8)) }
     static func member(at subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(9)) }
     static func score(at subkey: Bytes) -> Score { Score(order: subkey.orderedNumber(at: 1)) }
@@ -28,13 +29,11 @@ enum RankIndex {
 
     static func entry(at subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst()) }
 
-    private static func level(of entry: Bytes) -> Int {
-        min(Checksum.of(member(entry)).trailingZeroBitCount / bitsPerLevel, levelMax)
-    }
+    private static func level(of member: Bytes) -> Int { min(Checksum.of(member).trailingZeroBitCount / bitsPerLevel, levelMax) }
 
     private static func height(_ collection: Collection) -> Int { collection.details.first.map { Int(clamping: $0) } ?? 0 }
 
-    private static func boundary(_ level: Int, _ entry: Bytes) -> Bytes { [boundaryTag, UInt8(level)] + entry }
+    private static func boundary(_ level: Int, _ entry: Bytes) -> Bytes { Bytes(tag: boundaryTag, UInt8(level), entry) }
 
     private static func boundaries(_ level: Int, from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
         let end = upper.map { boundary(level, $0) } ?? [boundaryTag, UInt8(level) + 1]
@@ -43,14 +42,101 @@ enum RankIndex {
 
     // MARK: Changes
 
-    /// The header must not count the new member yet.
-    static func insert(_ score: Score, _ member: Bytes, into open: inout OpenCollection, _ rows: inout some Rows) throws {
+    /// A member's entry comes or goes.
+    struct Change {
+        let score: Score
+        let member: Bytes
+        let isInsertion: Bool
+
+        /// What it adds to a count, modulo 2^64.
+        fileprivate var difference: UInt64 { isInsertion ? 1 : .max }
+        fileprivate var entry: Bytes { RankIndex.entry(score, member) }
+
+        fileprivate func follows(boundary subkey: Bytes) -> Bool {
+            let order: UInt64 = subkey.orderedNumber(at: 2)
+            return order == score.order ? RankIndex.entry(atBoundary: subkey).precedes(entry) : order < score.order
+        }
+    }
+
+    /// The header must not count the change yet. Where no work is counted, the boundaries follow with `settle`.
+    static func change(_ change: Change, in open: inout OpenCollection, _ rows: inout some Rows) throws {
+        guard !rows.countsWork else { return try applyAlone(change, to: &open, &rows) }
+        if level(of: change.member) == 0 {
+            try changeEntry(change, in: &open, &rows)
+            // Without boundaries there is no count to correct.
+            if height(open.header) == 0 { return }
+        }
+        open.rankChanges.append(change)
+    }
+
+    /// Leaves the same elements as applying each of the collected changes alone. They depend only on the members, and on the highest level
+    /// that the set has had.
+    static func settle(_ open: inout OpenCollection, _ rows: inout some Rows) throws {
+        let changes: [Change] = exchange(&open.rankChanges, with: [])
+        // Two numbers are sorted much faster than a change with its name.
+        var order: [(score: UInt64, index: Int)] = changes.indices.map { (changes[$0].score.order, $0) }
+        // A new boundary counts the entries since the one before, so ascending ones count each once. The changes of one entry keep their order.
+        order.sort { one, other in
+            if one.score != other.score { return one.score < other.score }
+            let member: Bytes = changes[one.index].member
+            return member == changes[other.index].member ? one.index < other.index : member.precedes(changes[other.index].member)
+        }
+        var plain: [Change] = []
+        var ofBoundaries: [Change] = []
+        for (_, index) in order {
+            if level(of: changes[index].member) == 0 { plain.append(changes[index]) } else { ofBoundaries.append(changes[index]) }
+        }
+        try correctCounts(plain, in: &open, &rows)
+        for change in ofBoundaries { open.header.count &-= change.difference }
+        for change in ofBoundaries {
+            try applyAlone(change, to: &open, &rows)
+            open.header.count &+= change.difference
+        }
+    }
+
+    /// Reads and writes each boundary once for all its entries, which ascend. None of them is a boundary.
+    private static func correctCounts(_ changes: [Change], in open: inout OpenCollection, _ rows: inout some Rows) throws {
+        guard !changes.isEmpty else { return }
+        let first: Bytes = try firstEntry(of: open.header, rows)
+        for level in stride(from: 1, through: height(open.header), by: 1) {
+            var end: Int = changes.count
+            while end > 0, let before = try boundaryBefore(changes[end - 1].entry, level, first, open.header, rows) {
+                var difference: UInt64 = 0
+                repeat {
+                    end -= 1
+                    difference &+= changes[end].difference
+                } while end > 0 && changes[end - 1].follows(boundary: before.subkey)
+                guard difference != 0 else { continue }
+                let count: UInt64 = before.value.orderedNumber() &+ difference
+                try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
+            }
+        }
+    }
+
+    private static func changeEntry(_ change: Change, in open: inout OpenCollection, _ rows: inout some Rows) throws {
+        if change.isInsertion { return try addEntry(change.score, change.member, to: &open, &rows) }
+        try open.remove(Element(subkey: subkey(change.score, change.member), value: change.score.text), from: &rows)
+    }
+
+    /// Its reads and writes are what a `WorkLimit` counts, so they must never change.
+    private static func applyAlone(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
+        if change.isInsertion {
+            try insert(change.score, change.member, into: &open, &rows)
+        } else {
+            try remove(change.score, change.member, from: &open, &rows)
+        }
+        try changeEntry(change, in: &open, &rows)
+    }
+
+    private static func insert(_ score: Score, _ member: Bytes, into open: inout OpenCollection, _ rows: inout some Rows) throws {
         let entry = entry(score, member)
-        let level = level(of: entry)
+        let level = level(of: member)
         let height = height(open.header)
         let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
         open.lowestEntry = entry.precedes(first) ? entry : first
-        let rank = level > 0 ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
+        // Only a new level needs the rank.
+        let isRanked: Bool = level > (rows.countsWork ? 0 : height)
+        let rank = isRanked ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
             if boundaryLevel > height {
                 // Nothing above this level is counted yet.
@@ -71,12 +157,11 @@ enum RankIndex {
             }
         }
         if level > height { open.header.details = [UInt64(level)] }
-        try open.put(score.text, at: [entryTag] + entry, insteadOf: nil, in: &rows)
     }
 
-    /// For a set that gets its boundaries afterwards.
+    /// Corrects no boundary.
     static func addEntry(_ score: Score, _ member: Bytes, to open: inout OpenCollection, _ rows: inout some Rows) throws {
-        try open.put(score.text, at: Bytes(tag: entryTag, ordered: score.order, member), insteadOf: nil, in: &rows)
+        try open.put(score.text, at: subkey(score, member), insteadOf: nil, in: &rows)
     }
 
     /// Goes through the entries in their order. Returns false if more steps are needed. For each level, `strings` has the last boundary so
@@ -89,7 +174,7 @@ enum RankIndex {
             try open.put(Bytes(ordered: counts[index]), at: boundary(index + 1, starts[index]), insteadOf: nil, in: &rows)
         }
         for entry in page.lazy.map({ entry(at: $0.subkey) }) {
-            for index in 0..<level(of: entry) {
+            for index in 0..<level(of: member(entry)) {
                 try close(index)
                 starts[index] = entry
                 counts[index] = 0
@@ -105,9 +190,9 @@ enum RankIndex {
         return true
     }
 
-    static func remove(_ score: Score, _ member: Bytes, from open: inout OpenCollection, _ rows: inout some Rows) throws {
+    private static func remove(_ score: Score, _ member: Bytes, from open: inout OpenCollection, _ rows: inout some Rows) throws {
         let entry = entry(score, member)
-        let level = level(of: entry)
+        let level = level(of: member)
         let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
         open.lowestEntry = first
         for boundaryLevel in stride(from: 1, through: height(open.header), by: 1) {
@@ -119,7 +204,6 @@ enum RankIndex {
             }
             try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
         }
-        try open.remove(Element(subkey: [entryTag] + entry, value: score.text), from: &rows)
     }
 
     /// Removes neighbouring members at once: `entries` are their elements, ascending. The result is that of removing each by itself.
@@ -144,14 +228,14 @@ enum RankIndex {
     /// Empty if the set has no boundaries.
     private static func firstEntry(of collection: Collection, from lowest: Bytes = [], _ rows: some ReadableRows) throws -> Bytes {
         guard height(collection) > 0 else { return [] }
-        return try rows.elements(in: subkeys(from: lowest, to: nil), of: collection, limit: 1).first.map { entry(at: $0.subkey) } ?? []
+        return try rows.indexElement(in: subkeys(from: lowest, to: nil), of: collection.id).map { entry(at: $0.subkey) } ?? []
     }
 
     private static func boundaryBefore(
         _ entry: Bytes, _ level: Int, _ first: Bytes, _ collection: Collection, _ rows: some ReadableRows
     ) throws -> Element? {
         let others = boundaries(level, from: first, to: entry, isReversed: true)
-        return try rows.elements(in: others, of: collection, limit: 1).first ?? rows.wholeElement(boundary(level, []), of: collection)
+        return try rows.indexElement(in: others, of: collection.id) ?? rows.wholeElement(boundary(level, []), of: collection)
     }
 
     // MARK: Look-ups

@@ -34,16 +34,17 @@ extension OpenCollection {
     /// `old` is the member's current score; nil for a new member.
     mutating func setScore(_ score: Score, of member: Bytes, insteadOf old: Score?, in rows: inout some Rows) throws {
         if let old {
-            try RankIndex.remove(old, member, from: &self, &rows)
+            try RankIndex.change(RankIndex.Change(score: old, member: member, isInsertion: false), in: &self, &rows)
             header.count -= 1
         }
-        try RankIndex.insert(score, member, into: &self, &rows)
+        try RankIndex.change(RankIndex.Change(score: score, member: member, isInsertion: true), in: &self, &rows)
         header.count += 1
         try put(score.bytes, at: MemberSubkey.of(member), insteadOf: old?.bytes, in: &rows)
     }
 
     mutating func removeScored(_ element: Element, from rows: inout some Rows) throws {
-        try RankIndex.remove(Score(bytes: element.value), MemberSubkey.member(element.subkey), from: &self, &rows)
+        let member: Bytes = MemberSubkey.member(element.subkey)
+        try RankIndex.change(RankIndex.Change(score: Score(bytes: element.value), member: member, isInsertion: false), in: &self, &rows)
         try removeMember(element, from: &rows)
     }
 

@@ -53,8 +53,12 @@ struct ElementWriter: ~Copyable {
     private borrowing func write(_ value: Bytes, at place: Bytes, of collection: UInt64) throws(SQLiteError) {
         let isLong = value.count > Self.inlineBytesMax
         if isLong { try put.bind(putLong.binding(value, at: 1) { () throws(SQLiteError) in try putLong.runInserting() }, at: 5) }
-        try put.binding(place, at: 1) { () throws(SQLiteError) in
-            try put.binding(isLong ? [] : value, at: 2) { () throws(SQLiteError) in
+        let inline: Bytes = isLong ? [] : value
+        // `binding` is generic, and would reset the statement twice more. `run` resets it also if it fails.
+        try place.span.withUnsafeBytes { (placeBytes) throws(SQLiteError) in
+            try inline.span.withUnsafeBytes { (valueBytes) throws(SQLiteError) in
+                try put.bind(placeBytes, at: 1)
+                try put.bind(valueBytes, at: 2)
                 try put.bind(collection, at: 3)
                 try put.bind(Element.checksum(place, value), at: 4)
                 try put.run()
@@ -63,7 +67,8 @@ struct ElementWriter: ~Copyable {
     }
 
     private static func run(_ statement: borrowing Statement, _ place: Bytes, _ collection: UInt64) throws(SQLiteError) {
-        try statement.binding(place, at: 1) { () throws(SQLiteError) in
+        try place.span.withUnsafeBytes { (place) throws(SQLiteError) in
+            try statement.bind(place, at: 1)
             try statement.bind(collection, at: 2)
             try statement.run()
         }

@@ -6,6 +6,7 @@ import SQLite
 /// Collections: their rows are like those of strings, and their elements are in the same layers over the file.
 extension OverlaidRows {
     var nextCollection: UInt64 { memory.largestID + 1 }
+    var countsWork: Bool { false }
 
     func collection(of key: [UInt8]) throws -> Collection? {
         let key = HashedKey(key)
@@ -53,6 +54,33 @@ extension OverlaidRows {
         effort.hasReadRange = true
         return found
     }
+
+    /// Unlike the other reads of a write, this one fills the cache: the next write searches the same index.
+    func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
+        guard !isAnswering, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
+        let found: [Element] = try elementCache.elements(in: range, of: collection, limit: 1) ?? cacheIndex(in: range, of: collection)
+        try effort.read(found.count)
+        effort.hasReadRange = true
+        return found.first
+    }
+
+    /// Returns the first element of the range. A search backwards begins at a random place, so it caches the neighbours on both sides.
+    private func cacheIndex(in range: ElementRange, of collection: UInt64) throws -> [Element] {
+        let layers: [SortedMap] = elementLayers(of: collection)
+        func cache(_ range: ElementRange, limit: Int) throws -> [Element] {
+            let found: [Element] = try elements(in: range, of: collection, layers, limit: limit)
+            elementCache.add(found, in: range, of: collection, limit: limit)
+            return found
+        }
+        let found: [Element] = try cache(range, limit: 1)
+        let ascending: ElementRange = ElementRange(from: range.lower, to: range.upper)
+        guard range.isReversed, let first = found.first, let above = elementCache.rangeAhead(of: ascending, found) else { return found }
+        for side in [range.following(first.subkey), above] where !side.isEmpty { _ = try cache(side, limit: Self.indexAheadCount) }
+        return found
+    }
+
+    /// Reading this many elements costs about twice as much as finding the first one.
+    private static let indexAheadCount: Int = 8
 
     private func cachedElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
