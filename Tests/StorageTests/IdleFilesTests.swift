@@ -17,7 +17,10 @@ import Testing
         replicas.limits.cachedBytesMax = 0
         replica = try replicas.open(recorder)
         #expect(!isTableOpen)
-        replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 10), chosenUpTo: Slot(10)))
+        // One commit for each entry makes the write-ahead log long enough to be emptied.
+        for entry in log(through: 10) {
+            replica.ledger.commit(LedgerWrite(number: entry.slot.rawValue, entries: [entry], chosenUpTo: entry.slot))
+        }
         replica.table.apply(log(through: 3))
         try rest()
     }

@@ -89,6 +89,16 @@ package struct Connection: ~Copyable {
         try integer("SELECT count(*) FROM sqlite_schema WHERE name = '\(name)'") == 1
     }
 
+    /// The bytes that a file of this database would have.
+    package borrowing func serialized() throws(SQLiteError) -> [UInt8] {
+        var byteCount: Int64 = 0
+        guard let start = sqlite3_serialize(database.pointer, "main", &byteCount, 0) else {
+            throw SQLiteError(code: SQLITE_NOMEM, database: nil)
+        }
+        defer { sqlite3_free(start) }
+        return [UInt8](UnsafeBufferPointer(start: start, count: Int(byteCount)))
+    }
+
     package borrowing func setBusyTimeout(milliseconds: Int32) {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }

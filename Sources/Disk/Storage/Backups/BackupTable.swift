@@ -18,7 +18,7 @@ package struct BackupTable {
     package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {
         try medium.fileSystem.delete(path)
         let state: TableState = TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1)
-        try SnapshotFile.makeEmpty(path, state, vfs: medium.vfs)
+        try SnapshotFile.makeEmpty(path, state, medium)
     }
 
     /// Makes the file a copy of a snapshot, or of a replica's table with its write-ahead log. The copy has this release's schema.

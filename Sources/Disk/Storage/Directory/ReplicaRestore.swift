@@ -28,7 +28,7 @@ package enum ReplicaRestore {
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
         let incarnation = Incarnation(random: random(), isWitness: replica.makesWitness)
         let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
-        if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, vfs: medium.vfs) }
+        if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, medium) }
         try StoredUsers.remove(fromCopy: copy, vfs: medium.vfs)
         let table = try TableFiles(replica.path, fileSystem).adopt(copy, as: expected, forgetsSessions: true, medium)
         // The ledger comes last: without one, the directory is not a replica.

@@ -24,7 +24,7 @@ enum Schema {
         }
         let objects: Int64 = try stored(path) { () throws(SQLiteError) in try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
         }
-        // An empty file is new, or its process ended before the first migration.
+        // SQLite has just made an empty file, or its process ended before the first migration.
         if application == 0, version == 0, objects == 0 { return 0 }
         guard application == kind.applicationID else {
             throw StorageError(.foreign, "\(path) is an SQLite file, but not a \(kind.name) of Decree: move it away")
@@ -40,7 +40,7 @@ enum Schema {
             let transaction = try connection.begin()
             // Read the version again: another process may have been faster.
             let version = try connection.integer("PRAGMA user_version") ?? 0
-            if version == 0 { try connection.execute(try script(forNew: kind)) } else { try migrate(connection, kind, from: Int(version)) }
+            try migrate(connection, kind, from: Int(version))
             try connection.execute("PRAGMA application_id = \(kind.applicationID)")
             try transaction.commit()
         }

@@ -29,6 +29,7 @@ struct LedgerFile: ~Copyable {
         path: String, medium: StorageMedium, owner: ReplicaOwner, freshTable: UInt64, freshIncarnation: Incarnation,
         startNumber: UInt32, nodeNames: [NodeID: String] = [:], hasTornTail: Bool = false, origin: Origin = .empty, stamp: Stamp = .zero
     ) throws(StorageError) {
+        try DatabaseTemplate.copy(.ledger, to: path, medium)
         let connection = try Database.open(path, .ledger, vfs: medium.vfs)
         let found = try Self.checkedIdentity(connection, path, owner)
         if hasTornTail { try Self.settle(connection, path) }

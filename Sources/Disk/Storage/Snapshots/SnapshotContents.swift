@@ -27,7 +27,7 @@ struct SnapshotContents: Sendable {
             throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")
         }
         try medium.fileSystem.delete(path)
-        state = try SnapshotFile.makeWithoutRows(path, of: witness, at: start.slot, vfs: medium.vfs)
+        state = try SnapshotFile.makeWithoutRows(path, of: witness, at: start.slot, medium)
         group = GroupRecord(configurations: start.configurations, settings: start.settings)
         hash = 0
     }

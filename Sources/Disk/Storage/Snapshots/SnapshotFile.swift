@@ -26,17 +26,19 @@ enum SnapshotFile {
 
     /// Makes a witness's table at `path`, which is free. It holds nothing but its slot.
     @discardableResult
-    static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, vfs: String?) throws(StorageError) -> TableState {
+    static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, _ medium: StorageMedium) throws(StorageError)
+        -> TableState
+    {
         invariant(witness.incarnation.isWitness, "only a witness skips slots without their rows")
         let state = TableState(owner: witness.owner, incarnation: witness.incarnation, generation: witness.generation, appliedUpTo: slot)
-        try makeEmpty(path, state, vfs: vfs)
+        try makeEmpty(path, state, medium)
         return state
     }
 
-    static func makeEmpty(_ path: String, _ state: TableState, vfs: String?) throws(StorageError) {
-        try changing(path, vfs) { (connection) throws(SQLiteError) in try connection.execute(DatabaseKind.table.creationPragmas) }
-        try upgrade(path, vfs)
-        try changing(path, vfs) { (connection) throws(SQLiteError) in
+    /// Makes a table at `path`, which is free. The commit syncs the whole file.
+    static func makeEmpty(_ path: String, _ state: TableState, _ medium: StorageMedium) throws(StorageError) {
+        try medium.fileSystem.write(try DatabaseTemplate.bytes(.table, for: path, vfs: medium.vfs), to: path, at: 0)
+        try changing(path, medium.vfs) { (connection) throws(SQLiteError) in
             let transaction = try connection.begin()
             try state.insert(connection)
             try state.update(with: try connection.prepare(TableState.update))

@@ -39,6 +39,7 @@ struct TableFile: ~Copyable {
     /// Opens the table, and creates it if there is none. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not what the
     /// ledger's own table has to be; it can be made again then.
     init(path: String, medium: StorageMedium, expected: TableState) throws(StorageError) {
+        try DatabaseTemplate.copy(.table, to: path, medium)
         let connection = try Database.open(path, .table, vfs: medium.pacedVFS)
         let state = try Self.state(connection, path, expected)
         try self.init(connection, state, path: path, medium: medium)

@@ -1,0 +1,88 @@
+import SQLite
+
+/// The bytes of a file that has seen all migrations and nothing else. A process makes them once, in memory, and a new ledger or table is a copy.
+/// SQLite would take eight syncs to make an empty file, and most of a new replica's CPU time to make its schema.
+struct DatabaseTemplate: Sendable {
+    private let bytes: [UInt8]
+    /// Where `migrations.applied_at` stands in the bytes.
+    private let timeOffsets: [Int]
+
+    /// It has the length of a time, and no schema contains it.
+    private static let timePlaceholder: String = "@@@@-@@-@@ @@:@@:@@"
+    /// The two version numbers in SQLite's header, which are 2 for a file with a write-ahead log (<https://www.sqlite.org/fileformat2.html>).
+    private static let formatVersionOffsets: [Int] = [18, 19]
+
+    private static let ledger: Result<DatabaseTemplate, SQLiteError> = Result { () throws(SQLiteError) in try DatabaseTemplate(.ledger) }
+    private static let table: Result<DatabaseTemplate, SQLiteError> = Result { () throws(SQLiteError) in try DatabaseTemplate(.table) }
+
+    /// Makes the file at `path` if there is none. A crash leaves the whole file or none. Its name is durable with its first commit, for which
+    /// SQLite syncs the directory.
+    static func copy(_ kind: DatabaseKind, to path: String, _ medium: StorageMedium) throws(StorageError) {
+        let files: any StorageFileSystem = medium.fileSystem
+        guard try files.byteCount(of: path) == nil else { return }
+        let part: String = path + ".part"
+        try files.delete(part)
+        // SQLite would apply the log of a lost file to the copy. Beside a file that it makes itself, it discards the log.
+        for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return }
+        var bytes: [UInt8] = try bytes(kind, for: path, vfs: medium.vfs)
+        for offset in formatVersionOffsets { bytes[offset] = 2 }
+        do throws(StorageError) {
+            try files.write(bytes, to: part, at: 0)
+            try files.sync(part)
+            try files.rename(part, to: path)
+        } catch {
+            try? files.delete(part)
+            throw error
+        }
+    }
+
+    /// A new file without a write-ahead log. `path` is only for errors.
+    static func bytes(_ kind: DatabaseKind, for path: String, vfs: String?) throws(StorageError) -> [UInt8] {
+        try stored(path) { () throws(SQLiteError) in try template(kind).dated(vfs: vfs) }
+    }
+
+    private static func template(_ kind: DatabaseKind) throws(SQLiteError) -> DatabaseTemplate {
+        do throws(SQLiteError) {
+            return try (kind == .ledger ? ledger : table).get()
+        } catch {
+            throw .unusableLibrary("this system's SQLite can't make a \(kind.name), even in memory: \(error.message)")
+        }
+    }
+
+    private init(_ kind: DatabaseKind) throws(SQLiteError) {
+        let connection: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
+        try connection.execute(kind.creationPragmas)
+        try connection.execute(try Self.script(kind))
+        let bytes: [UInt8] = try connection.serialized()
+        let placeholder: [UInt8] = [UInt8](Self.timePlaceholder.utf8)
+        timeOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
+        self.bytes = bytes
+    }
+
+    /// The result of all migrations as one script. The migrations themselves would leave free pages, and the time of day in them.
+    private static func script(_ kind: DatabaseKind) throws(SQLiteError) -> String {
+        let model: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
+        try Schema.migrate(model, kind, from: 0)
+        try model.execute("UPDATE migrations SET applied_at = '\(timePlaceholder)'")
+        func texts(_ sql: String) throws(SQLiteError) -> [String] { try model.rows(sql) { $0.text(0) } }
+        var statements: [String] = try texts("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY rowid")
+        for table in try texts("SELECT name FROM sqlite_schema WHERE type = 'table'") {
+            let row: [String] = try texts("SELECT name FROM pragma_table_info('\(table)')").map { "quote(\"\($0)\")" }
+            let rows: [String] = try texts("SELECT \(row.joined(separator: " || ', ' || ")) FROM \(table)")
+            if !rows.isEmpty { statements.append("INSERT INTO \(table) VALUES (\(rows.joined(separator: "), (")))") }
+        }
+        statements += ["PRAGMA user_version = \(kind.migrations.count)", "PRAGMA application_id = \(kind.applicationID)"]
+        return statements.joined(separator: ";\n")
+    }
+
+    /// The time is that of the VFS, so that a simulation repeats byte for byte.
+    private func dated(vfs: String?) throws(SQLiteError) -> [UInt8] {
+        let clock: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
+        let time: String = try clock.text("SELECT \(Schema.now)") ?? ""
+        var dated: [UInt8] = bytes
+        for start in timeOffsets {
+            for (offset, byte) in zip(start..<start + Self.timePlaceholder.utf8.count, time.utf8) { dated[offset] = byte }
+        }
+        return dated
+    }
+}

@@ -1,0 +1,42 @@
+import FaultVFS
+import Paxos
+import Storage
+import Synchronization
+import Testing
+
+@Suite struct NewReplicaTests {
+    private func open(on machine: Machine) throws -> OpenReplica {
+        let executor: InlineExecutor = InlineExecutor()
+        let owner: ReplicaOwner = ReplicaOwner(
+            cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: "shard1", shard: ShardID(rawValue: 7))
+        return try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
+            ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
+            handlers: Reports().handlers, medium: machine.medium, random: { 0xABC })
+    }
+
+    /// Two for the directories, four for the ledger, and three for the table.
+    @Test func aNewReplicaTakesNineSyncs() throws {
+        let machine: Machine = try Machine(seed: 1)
+        let syncCount: Atomic<Int> = Atomic(0)
+        machine.disk.watch { operation in
+            if operation.action == .sync || operation.action == .syncDirectory { syncCount.add(1, ordering: .relaxed) }
+            return nil
+        }
+        let replica: OpenReplica = try open(on: machine)
+        withExtendedLifetime(replica) { #expect(syncCount.load(ordering: .relaxed) == 9) }
+    }
+
+    /// The template is made once, at any time of day. A simulation must not see that time.
+    @Test func aNewFileHasOnlyTheTimeOfItsMachine() throws {
+        let machine: Machine = try Machine(seed: 1)
+        let replica: OpenReplica = try open(on: machine)
+        defer { withExtendedLifetime(replica) {} }
+        let ledger: [UInt8] = try #require(machine.disk.contents(of: "/node/shard1/ledger.sqlite"))
+        let log: [UInt8] = try #require(machine.disk.contents(of: "/node/shard1/ledger.sqlite-wal"))
+        func times(_ bytes: [UInt8]) -> Set<Substring> {
+            Set(String(decoding: bytes.filter { $0 < 128 }, as: UTF8.self).matches(of: /\d{4}-\d\d-\d\d \d\d:\d\d:\d\d/).map(\.output))
+        }
+        // The log has the time at which the identity was written.
+        #expect(times(ledger).count == 1 && times(ledger) == times(log))
+    }
+}
