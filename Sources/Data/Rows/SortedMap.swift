@@ -17,9 +17,9 @@ package struct SortedMap: Sendable {
         private(set) var entries: [Entry]
         private(set) var starts: [UInt64]
 
-        init(_ entries: some Sequence<Entry>) {
-            self.entries = Array(entries)
-            starts = self.entries.map(\.key.leadingNumber)
+        init(_ entries: [Entry], starts: [UInt64]) {
+            self.entries = entries
+            self.starts = starts
         }
 
         mutating func set(_ value: Value, at offset: Int) { entries[offset].value = value }
@@ -36,10 +36,14 @@ package struct SortedMap: Sendable {
 
         /// Removes and returns the entries from `offset` on.
         mutating func removeRest(from offset: Int) -> Block {
-            let rest = Block(entries[offset...])
-            entries.removeLast(rest.entries.count)
-            starts.removeLast(rest.entries.count)
-            return rest
+            let restStarts: [UInt64] = Array(starts[offset...])
+            starts.removeLast(restStarts.count)
+            // The entries move. A copy would retain each key and value, and few of those are in the processor's cache.
+            var rest: [Entry] = []
+            rest.reserveCapacity(restStarts.count)
+            while entries.count > offset { rest.append(entries.removeLast()) }
+            rest.reverse()
+            return Block(rest, starts: restStarts)
         }
     }
 
@@ -57,9 +61,15 @@ package struct SortedMap: Sendable {
     package init() {}
 
     package subscript(_ key: [UInt8]) -> Value? {
-        let position = position(notBelow: key)
-        guard let entry = entry(at: position), entry.key == key else { return nil }
+        guard let entry = entry(of: key, at: position(notBelow: key)) else { return nil }
         return entry.value
+    }
+
+    /// Nil if another key stands there. Its number mostly tells, so that its bytes need not be fetched from memory.
+    private func entry(of key: [UInt8], at position: Position) -> Entry? {
+        guard position.block < blocks.count, start(at: position) == key.leadingNumber else { return nil }
+        let entry: Entry = blocks[position.block].entries[position.offset]
+        return entry.key == key ? entry : nil
     }
 
     /// Returns the earlier value, if there was one.
@@ -67,12 +77,12 @@ package struct SortedMap: Sendable {
     package mutating func update(_ value: Value, for key: [UInt8]) -> Value? {
         add(1, of: (key, value))
         guard !blocks.isEmpty else {
-            blocks = [Block(CollectionOfOne((key: key, value: value)))]
+            blocks = [Block([(key, value)], starts: [key.leadingNumber])]
             ends = [key.leadingNumber]
             return nil
         }
         var position = position(notBelow: key)
-        if let entry = entry(at: position), entry.key == key {
+        if let entry = entry(of: key, at: position) {
             blocks[position.block].set(value, at: position.offset)
             add(-1, of: entry)
             return entry.value
@@ -90,7 +100,7 @@ package struct SortedMap: Sendable {
     @discardableResult
     package mutating func removeValue(for key: [UInt8]) -> Value? {
         let position = position(notBelow: key)
-        guard let entry = entry(at: position), entry.key == key else { return nil }
+        guard let entry = entry(of: key, at: position) else { return nil }
         blocks[position.block].remove(at: position.offset)
         if blocks[position.block].entries.isEmpty {
             blocks.remove(at: position.block)
