@@ -4,7 +4,8 @@ SWIFT ?= swift
 # An import that Package.swift does not declare is an error: the layers stay as they are drawn.
 LAYERS = --explicit-target-dependency-import-check error
 # With Swift's runtime inside: calls of it go straight there, which saves 7 % of a read's CPU, and a program runs where no Swift is installed.
-RELEASE = -c release --static-swift-stdlib
+# SwiftNIO's checks of exclusive access would take another tenth. Package.swift can turn them off only for its own targets.
+RELEASE = -c release --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 # `dwarf` gives debuggers and profilers files and lines, and makes the program much larger. Functions have their names either way.
 DEBUG_INFO ?= none
 # The first demo is not optimized, which would take most of the build's time. The release configuration compiles a module in one process.

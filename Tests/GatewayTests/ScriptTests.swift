@@ -252,9 +252,13 @@ struct ScriptShard {
     @Test func timeCountsAgainstTheBudget() throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
-        let procedure = Procedure(requests: [["EVAL", "return 1", "0"].map { Array($0.utf8) }], keys: [])
-        #expect(port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000)) == nil)
-        #expect(port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 1_000_000)) != nil)
+        func isDone(_ script: String, stepsMax: Int) -> Bool {
+            let procedure = Procedure(requests: [["EVAL", script, "0"].map { Array($0.utf8) }], keys: [])
+            return port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: stepsMax)) != nil
+        }
+        let calling = "return redis.call('PING')"
+        #expect(!isDone(calling, stepsMax: 10_000) && isDone(calling, stepsMax: 1_000_000))
+        #expect(isDone("return 1", stepsMax: 10_000), "a read that has finished keeps its result")
     }
 
     @Test func aSourceThatComesWithACallIsKeptButNotLoaded() throws {

@@ -1,11 +1,12 @@
 import Commands
+import Paxos
 import Replica
 import Routing
 import Rows
 import ShardState
 
 /// A service with keys and values in memory. It answers at once, or when the test tells it to, in the order that the test chooses.
-final class ScriptedService: CommandService {
+final class ScriptedService: CommandService, BriefTable {
     /// All requests, in the order in which they arrived.
     private(set) var requests: [ServiceRequest] = []
     var answersAtOnce = true
@@ -34,8 +35,22 @@ final class ScriptedService: CommandService {
     /// Whether reads are answered without a request.
     var hasLease = false
 
-    func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? {
-        if hasLease, case .query(let query) = command { (outcome(of: query), 0) } else { nil }
+    private(set) var leaseCheckCount = 0
+    private(set) var lentCount = 0
+
+    func checkLease(of key: Key, _ checked: inout CheckedLease?) {
+        guard checked == nil else { return }
+        leaseCheckCount += 1
+        checked = CheckedLease(lane: 0, shard: 0, table: hasLease ? LeasedTable(table: self, point: ReadPoint(), level: .newest) : nil)
+    }
+
+    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { outcome(of: query) }
+
+    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        guard case .value(let value) = outcome(of: .get(key: key)), value?.count ?? 0 <= ReadPoint.lentBytesMax else { return false }
+        lentCount += 1
+        if let value { value.withUnsafeBytes(body) } else { body(nil) }
+        return true
     }
 
     /// Executes one of the waiting requests and answers it.

@@ -233,9 +233,9 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
-    func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { try? machine.answer(query, from: rows, at: time.time) }
+    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { try? machine.answer(query, from: rows, at: point.time.time) }
 
-    func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { read(rows, machine) }
+    func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { read(rows, machine) }
 
     func run(_ job: any TableJob) {
         pending.append { [unowned self] in

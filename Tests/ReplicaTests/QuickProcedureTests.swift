@@ -13,6 +13,7 @@ private func set(_ key: String, _ value: String) -> Mutation { .write(SetString(
 private struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
         let (name, key) = (String(decoding: procedure.requests[0][0], as: UTF8.self), procedure.keys[0])
+        defer { if key == bytes("late") { rows.chargeFinished(1 << 40) } }
         guard name != "slow", let found = try? [rows.row(of: key)] else { return nil }
         let row = isDue(found[0]?.expiresAt, at: rows.time) ? nil : found[0]
         let reply = (try? row?.value()) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")
@@ -137,11 +138,19 @@ private final class Leader {
 
     @Test func aScriptThatWasAReadRunsAtOnceUntilItWrites() throws {
         let leader = try Leader()
-        func atOnce(_ key: String) -> Outcome? { leader.shard.server.answerAtOnce(.mutation(.procedure(script("take", key)))) }
+        func atOnce(_ key: String) -> Outcome? { leader.shard.server.answerAtOnce(script("take", key)) }
         #expect(atOnce("none") == nil)
         leader.send(.procedure(script("take", "none")))
         #expect([atOnce("none"), atOnce("first"), atOnce("none")] == [.value(bytes("-")), nil, nil])
-        #expect(leader.shard.server.answerAtOnce(.query(.get(key: bytes("first")))) == .value(bytes("2")))
+        #expect(leader.shard.server.leasedTable()?.answer(.get(key: bytes("first"))) == .value(bytes("2")))
+    }
+
+    @Test func onlySlowRunsInARowTakeAScriptFromTheEventLoop() throws {
+        let leader = try Leader()
+        func isAtOnce(_ key: String) -> Bool { leader.shard.server.answerAtOnce(script("read", key)) != nil }
+        leader.send(.procedure(script("read", "first")))
+        #expect((0..<20).allSatisfy { _ in isAtOnce("first") && isAtOnce("late") })
+        #expect((0..<20).count { _ in isAtOnce("late") } == 1)
     }
 
     @Test func withoutALeaseNothingIsReadAtOnceAndAScriptGetsAnEntry() throws {
@@ -150,7 +159,7 @@ private final class Leader {
         leader.send(.procedure(script("read", "first")))
         #expect(leader.replies == ["2"])
         #expect(leader.shard.commands.count == entries + 1)
-        #expect(leader.shard.server.answerAtOnce(.query(.get(key: bytes("first")))) == nil)
+        #expect(leader.shard.server.leasedTable()?.answer(.get(key: bytes("first"))) == nil)
     }
 
     @Test func aScriptWithoutAnEntryShowsNoUnappliedWrite() throws {

@@ -71,7 +71,7 @@ import Testing
     }
 
     private func isAnsweredAtOnce(_ line: String, by table: TableStore) -> Bool {
-        let brief = table.answerAtOnce(.request(line), at: ReadTime())
+        let brief = table.answerAtOnce(.request(line), at: ReadPoint())
         table.read([.request(line)])
         thread.run()
         #expect(brief == nil || brief == recorder.lastAnswer)
@@ -137,9 +137,9 @@ import Testing
         #expect(isAnsweredAtOnce("ZRANGEBYSCORE ranking 80 170", by: table))
         let query = Query.request("ZRANGEBYSCORE ranking 20 21")
         table.apply([entry(104, .request("ZADD ranking 20.5 m21"))])
-        #expect(table.answerAtOnce(query, at: ReadTime()) == nil, "the entry comes first")
+        #expect(table.answerAtOnce(query, at: ReadPoint()) == nil, "the entry comes first")
         thread.run()
-        #expect(table.answerAtOnce(query, at: ReadTime()) == .values(["m20", "20", "m21", "20.5"].map(bytes)))
+        #expect(table.answerAtOnce(query, at: ReadPoint()) == .values(["m20", "20", "m21", "20.5"].map(bytes)))
     }
 
     @Test func aScanLeavesOtherCollectionsInTheCache() throws {
@@ -155,8 +155,36 @@ import Testing
     func whatExpiresAfterTheLogsTimeIsLeftToTheThread(line: String) throws {
         let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1 b 2", "HPEXPIREAT hash 5000 FIELDS 1 a"])
         #expect(!isAnsweredAtOnce(line, by: table))
-        #expect(table.answerAtOnce(.request(line), at: ReadTime(time: 4999, followsLog: true)) == recorder.lastAnswer)
-        #expect(table.answerAtOnce(.request(line), at: ReadTime(time: 5000, followsLog: true)) == nil)
+        #expect(table.answerAtOnce(.request(line), at: ReadPoint(time: ReadTime(time: 4999, followsLog: true))) == recorder.lastAnswer)
+        #expect(table.answerAtOnce(.request(line), at: ReadPoint(time: ReadTime(time: 5000, followsLog: true))) == nil)
+    }
+
+    @Test func aTableThatLacksAChosenSlotDoesNotAnswer() throws {
+        let table = try open()
+        #expect(!isReadAtOnce("key2", "value2", from: table))
+        for (slot, isAnswered) in [(Slot(100), true), (Slot(101), false)] {
+            #expect((table.answerAtOnce(.get(key: bytes("key2")), at: ReadPoint(slot: slot)) != nil) == isAnswered)
+            #expect(table.lendString(of: bytes("key2"), at: ReadPoint(slot: slot)) { _ in } == isAnswered)
+        }
+    }
+
+    @Test func aStringIsLentAsItWasLastWritten() throws {
+        let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1"])
+        func lent(_ key: String, at time: UInt64 = 0) -> [UInt8]?? {
+            var found: [UInt8]??
+            _ = table.lendString(of: bytes(key), at: ReadPoint(time: ReadTime(time: time))) { found = .some($0.map { Array($0) }) }
+            return found
+        }
+        for line in ["GET short", "HLEN hash", "GET missing"] { _ = isAnsweredAtOnce(line, by: table) }
+        #expect(lent("short", at: 4999) == bytes("1") && lent("short", at: 5000) == nil)
+        #expect(lent("hash") == nil && lent("key2") == nil && lent("missing") == .some(nil))
+        for (index, count) in [0, 5, 5, 1024, 1025, 2000, 0, 1025, 3].enumerated() {
+            let value = String(repeating: "\(index)", count: count)
+            table.apply([set(103 + UInt64(index), "key2", value)])
+            thread.run()
+            #expect(lent("key2") == (count <= ReadPoint.lentBytesMax ? .some(bytes(value)) : nil))
+            #expect(isReadAtOnce("key2", value, from: table))
+        }
     }
 
     @Test func aFullBatchIsLeftToTheThread() throws {
@@ -171,13 +199,16 @@ import Testing
 
     /// Whether memory holds all keys after they have been read.
     private func holdsAll(_ table: TableStore) -> Bool {
-        thread.runDelayed()
-        let counts = (0..<3).map { _ in (2...100).count { isReadAtOnce("key\($0)", "value\($0)", from: table) } }
+        // Each review gives the rows some more of what the elements leave.
+        let counts = (0..<6).map { _ in
+            thread.runDelayed()
+            return (2...100).count { isReadAtOnce("key\($0)", "value\($0)", from: table) }
+        }
         return counts.last == 99
     }
 
     @Test(arguments: [true, false]) func tablesThatAreInUseShareTheCache(otherCloses: Bool) throws {
-        let (budget, neighbour) = (CacheBudget(byteCount: 4 * 25_000), Self())
+        let (budget, neighbour) = (CacheBudget(byteCount: 4 * 11_000), Self())
         let (table, other) = (try open(budget: budget), try neighbour.open(budget: budget))
         #expect(holdsAll(table))
         #expect(!neighbour.holdsAll(other))
@@ -187,7 +218,7 @@ import Testing
     }
 
     @Test func aFullCacheKeepsTheKeyThatIsUsed() throws {
-        let table = try open { $0.cachedBytesMax = 2000 }
+        let table = try open { $0.cachedBytesMax = 1450 }
         #expect(!isReadAtOnce("key2", "value2", from: table))
         for number in 3...100 {
             #expect(isReadAtOnce("key2", "value2", from: table))

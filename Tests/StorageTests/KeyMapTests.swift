@@ -18,15 +18,17 @@ import Testing
         #expect(map.values.count == 5000)
     }
 
-    @Test func theOtherKeysAreFoundAfterEachRemoval() {
-        var map = KeyMap<Int>()
-        for number in 0..<256 { _ = map.update(number, for: HashedKey(key(number))) }
-        var left = Set(0..<256)
+    @Test func theOtherKeysAreFoundAfterEachRemoval() throws {
+        func hash(_ number: Int) -> UInt32 { UInt32(truncatingIfNeeded: number * number * 7 % 600) }
+        var index = KeyIndex<Int>()
+        var left = Array(0..<256)
+        for number in left { index.insert(number, hash: hash(number)) }
+        func bucket(of number: Int) -> Int? { index.find(hash(number)) { $0 == number }?.bucket }
         while !left.isEmpty {
-            left.remove(map.values[1009 % left.count])
-            map.remove(at: 1009 % map.keys.count)
-            #expect((0..<256).allSatisfy { map[HashedKey(key($0))] == (left.contains($0) ? $0 : nil) })
+            index.remove(at: try #require(bucket(of: left.remove(at: 1009 % left.count))))
+            #expect((0..<256).filter { bucket(of: $0) != nil } == left)
         }
+        #expect(index.bucketCount == 16)
     }
 
     @Test func keysOfTheSameHashAreToldApart() {

@@ -14,8 +14,10 @@ package protocol CommandExecutor: AnyObject {
 
     /// The writes of one connection take effect in their order.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
-    /// A linearizable answer to a client's short read, or to a script that is one, if this thread can give it at once. Nothing has happened otherwise.
-    func answerAtOnce(_ command: Command) -> Outcome?
+    /// Nil unless this node leads the shard under a lease. The result serves only requests that have arrived before the call.
+    func leasedTable() -> LeasedTable?
+    /// A linearizable answer to a script that is a short read, if this thread can give it at once. Nothing has happened otherwise.
+    func answerAtOnce(_ procedure: Procedure) -> Outcome?
     func reportChanges(_ isWanted: Bool)
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
 }
@@ -29,7 +31,8 @@ extension CommandExecutor {
         execute(command, isLocal: isLocal, connection: .node, completion: completion)
     }
 
-    package func answerAtOnce(_ command: Command) -> Outcome? { nil }
+    package func leasedTable() -> LeasedTable? { nil }
+    package func answerAtOnce(_ procedure: Procedure) -> Outcome? { nil }
 }
 
 /// This node's client of a shard: it sends commands to the leader, retries, and answers each one once. `Routing` implements it.

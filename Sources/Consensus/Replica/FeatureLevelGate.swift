@@ -42,7 +42,7 @@ final class FeatureLevelGate {
 
     /// Tables of the first release do not count the keys of other databases. The second release lists an escaped key with its escape, and
     /// can't read an entry with a long first key.
-    private static func neededLevel(_ command: Command) -> UInt16 {
+    static func neededLevel(_ command: Command) -> UInt16 {
         let keys = command.keys.all
         if keys.contains(where: Database.isEscaped) { return 3 }
         if case .mutation(let mutation) = command, mutation.hasLongFirstKey { return 3 }

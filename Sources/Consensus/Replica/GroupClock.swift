@@ -34,10 +34,19 @@ package struct GroupClock {
 
     package init() {}
 
+    /// All that another thread needs to tell the group's time.
+    struct Lead: Equatable {
+        fileprivate let nanoseconds: Int64
+
+        func time(at now: Instant) -> UInt64 { UInt64(max(0, now.nanoseconds + nanoseconds) / 1_000_000) }
+    }
+
+    /// Nil while this replica does not know the time.
+    var knownLead: Lead? { lead.map(Lead.init) }
     var isKnown: Bool { lead != nil }
 
     /// In milliseconds since 1970.
-    package func time(at now: Instant) -> UInt64? { lead.map { UInt64(max(0, now.nanoseconds + $0) / 1_000_000) } }
+    package func time(at now: Instant) -> UInt64? { knownLead?.time(at: now) }
 
     /// When the group's time will be `time`.
     package func instant(of time: UInt64) -> Instant {

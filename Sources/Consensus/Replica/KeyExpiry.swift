@@ -50,6 +50,7 @@ final class KeyExpiry {
     private let proposals: ProposalQueue
     private let table: any TablePort
     private let timing: any TimingPort
+    private let readLease: ReadLease
     private var clock: GroupClock = GroupClock()
     private var term: Term = Term()
     private var lastRequestAt: Instant = .zero
@@ -58,12 +59,13 @@ final class KeyExpiry {
     private var isAheadReported: Bool = false
     var onProblem: (ShardProblem) -> Void = { _ in }
 
-    init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort) {
+    init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort, readLease: ReadLease) {
         self.node = node
         self.limits = limits
         self.proposals = proposals
         self.table = table
         self.timing = timing
+        self.readLease = readLease
     }
 
     // MARK: The group's time
@@ -73,6 +75,7 @@ final class KeyExpiry {
 
     func time(at now: Instant) -> UInt64? { clock.time(at: now) }
 
+    var clockLead: GroupClock.Lead? { clock.knownLead }
     var clockOffset: ClockOffset { clock.offset }
 
     /// The time by which keys expire.
@@ -130,7 +133,8 @@ final class KeyExpiry {
     }
 
     private var hasPacedRoom: Bool {
-        let nearCount: Int = timing.now - lastRequestAt < Self.clientActivity ? 1 : Self.idleInFlightMax
+        guard term.pacedInFlight > 0 else { return true }
+        let nearCount: Int = timing.now - max(lastRequestAt, readLease.checkedAt) < Self.clientActivity ? 1 : Self.idleInFlightMax
         if term.pacedInFlight < nearCount { return true }
         // Further removals would only pile up in the queue.
         guard let roundTrip = term.farRoundTrip, proposals.count == 0 else { return false }

@@ -32,8 +32,41 @@ package struct LedgerRead: Hashable, Sendable {
     }
 }
 
+/// Short reads of a table on the caller's thread. The table refuses if it is busy or has not reached the point, if the read needs the file or more
+/// than some microseconds, or if the answer would be `expiryPending`. Nothing has happened then.
+package protocol BriefTable: AnyObject {
+    /// Nil for a refusal.
+    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome?
+    /// Calls `body` with a string of at most `ReadPoint.lentBytesMax`, or with nil if the key does not exist. The bytes are valid only during the
+    /// call. False for a refusal, for a longer string, and for a collection.
+    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool
+    /// For any work that only reads. The rows throw where the work is not short, and are valid only during the call.
+    func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
+}
+
+extension BriefTable {
+    package func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { nil }
+    package func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool { false }
+    package func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
+}
+
+/// What a read at once has to see.
+package struct ReadPoint: Hashable, Sendable {
+    /// The table is locked while it lends a string.
+    package static let lentBytesMax: Int = 1024
+
+    /// The table has to have applied this slot.
+    package let slot: Slot
+    package let time: ReadTime
+
+    package init(slot: Slot = .none, time: ReadTime = ReadTime()) {
+        self.slot = slot
+        self.time = time
+    }
+}
+
 /// The table: keys and values. It applies entries in slot order. A read sees everything that was applied before the read was handed over.
-package protocol TablePort: AnyObject {
+package protocol TablePort: BriefTable {
     /// Answered by `applied`.
     func apply(_ entries: [SlottedEntry])
     /// Answered by `answers`, in the order of the queries. Entries that are handed over later may pass reads that wait behind a long one.
@@ -42,11 +75,6 @@ package protocol TablePort: AnyObject {
     func dropReads(keeping count: Int)
     /// Long reads up to this number need no answer any more. Each still gets its `longAnswer`.
     func dropLongReads(through number: UInt64)
-    /// Answers a short read on the caller's thread, as of everything that was handed over. Nil if the table is busy, if the read needs the file or
-    /// more than some microseconds, or if the answer would be `expiryPending`. Nothing has happened then.
-    func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome?
-    /// The same for any work that only reads. The rows throw where the work is not short, and are valid only during the call.
-    func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
     /// Runs the job on the table's thread, in order with entries and reads; answered by `jobDone`.
     func run(_ job: any TableJob)
     /// Asks for keys that have expired at this time, for the leader to have them deleted; answered by `expiry`. Each key is named once.
@@ -67,9 +95,6 @@ package protocol TableJob: Sendable {
 }
 
 extension TablePort {
-    package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { nil }
-    package func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
-
     package func reportChanges(_ isWanted: Bool) {}
     package func dropReads(keeping count: Int) {}
     package func dropLongReads(through number: UInt64) {}
@@ -295,6 +320,12 @@ package protocol TimingPort: Clocks {
     func random() -> UInt64
     /// Asks for one `endIteration()` after everything that is ready now has been handed over. Further calls before that change nothing.
     func requestIteration()
+    /// Runs `work` once the other shards of this thread have ended their iterations too.
+    func afterIterations(_ work: @escaping () -> Void)
     /// Asks for one `woke()` at about `instant`. This replaces the previous request.
     func wake(at instant: Instant)
+}
+
+extension TimingPort {
+    package func afterIterations(_ work: @escaping () -> Void) { work() }
 }

@@ -23,14 +23,6 @@ package struct ProposalPacing: Hashable {
 
     package init() {}
 
-    /// Only peers count that have answered recently.
-    func isQuorumNear(in group: Group, at now: Instant) -> Bool {
-        guard let configuration = group.configuration else { return false }
-        let silenceMax = group.settings.electionTimeout * 2
-        let live = group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + silenceMax } ?? false }
-        return areNear(live.map(\.node), atLeast: configuration.quorum - 1)
-    }
-
     /// To the nearest peer. A quorum is at least as far.
     var shortestRoundTrip: TimeSpan { roundTrips.lazy.map(\.shortest).min() ?? .zero }
 

@@ -25,6 +25,9 @@ final class Replica {
     private let network: any NetworkPort
     let timing: any TimingPort
     private let leases: SharedLeases
+    let readLease: ReadLease
+    /// As they were last published.
+    private var leaseTerms: ReadLease.Terms?
     /// The number of machine pauses that the group has been told of.
     private var pauseCount: Int = 0
     private var elections: ElectionGate
@@ -50,6 +53,7 @@ final class Replica {
         self.network = network
         self.timing = timing
         self.leases = leases
+        readLease = ReadLease(leases)
         self.elections = ElectionGate(limiter: elections, lastLedAt: timing.now)
         status = group.status
         isWitness = group.isWitness
@@ -61,7 +65,8 @@ final class Replica {
         steps = StepPacing(usualWork: limits.stepWorkMax)
         log = ReplicaLog(ledger, recovered: recovered, tailSlots: limits.logTailSlots, readBytesMax: group.settings.messageBytesMax)
         feed = TableFeed(handedUpTo: group.handedUpTo)
-        expiry = KeyExpiry(node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing)
+        expiry = KeyExpiry(
+            node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing, readLease: readLease)
         proposals.renewTime = { [unowned expiry] in expiry.renewTime(of: &$0) }
         proposals.waiting.onWait = { [unowned self] id in
             sessions.waits(id)
@@ -104,6 +109,18 @@ final class Replica {
         guard status.isQuiescent else { return }
         leases.update(&group)
         cachedReadStatus = nil
+        publishLease()
+    }
+
+    /// Call this after each change of the group or of its clock, before a message leaves.
+    private func publishLease() {
+        var terms: ReadLease.Terms?
+        if status.isReadable, expiry.hasTimeForReads(at: status.level), let endsAt = readStatus.leaseEnd {
+            terms = ReadLease.Terms(
+                endsAt: endsAt, chosenUpTo: status.chosenUpTo, level: status.level, clockLead: status.level >= .v2 ? expiry.clockLead : nil,
+                pauseCount: pauseCount)
+        }
+        if exchange(&leaseTerms, with: terms) != terms { readLease.publish(terms) }
     }
 
     // MARK: Writes
@@ -119,10 +136,10 @@ final class Replica {
         func refuse(_ refusal: Refusal) { onAnswer(.refused(origin, session, sequence, refusal)) }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
         expiry.clientRequested(at: timing.now)
-        let lookup = sessions.lookUp(session, under: ballot)
+        sessions.follow(ballot)
         // The first copy's outcome also answers this retry. Otherwise retries would fill the window of a leader without followers.
-        if sessions.isInFlight(sequence, of: lookup) { return }
-        guard sessions.follows(previous, of: lookup) else { return refuse(.notLeader(nil)) }
+        if sessions.isInFlight(sequence, of: session) { return }
+        guard sessions.follows(previous, of: session) else { return refuse(.notLeader(nil)) }
         guard hasProposalRoom else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
         if command.count >= Settings.longEntryBytes {
@@ -169,7 +186,14 @@ final class Replica {
         if !commands.isEmpty { step(.proposed(commands, stamp: timing.stamp)) }
     }
 
-    var isQuorumNear: Bool { pacing.isQuorumNear(in: group, at: timing.now) }
+    var isQuorumNear: Bool {
+        let now: Instant = timing.now
+        let (heard, needed): ([NodeID], Int) = group.lend {
+            ($0.followers(heardSince: now - $0.settings.electionTimeout * 2), $0.otherVotesNeeded)
+        }
+        return pacing.areNear(heard, atLeast: needed)
+    }
+
     private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : pacing.shortestRoundTrip }
 
     /// These commands were never proposed, so the refusal is definite.
@@ -194,15 +218,8 @@ final class Replica {
         timing.requestIteration()
     }
 
-    /// The same without a queue or another thread. Nil unless this replica has a lease, and its table has the answer in memory.
-    func answerAtOnce(_ query: Query) -> Outcome? { timeForReadAtOnce.flatMap { table.answerAtOnce(query, at: $0) } }
-
-    /// Nil unless the table, as it is now, gives linearizable answers.
-    var timeForReadAtOnce: ReadTime? {
-        guard status.isReadable, isTableCurrent, let now = nowUnderLease, expiry.hasTimeForReads(at: status.level) else { return nil }
-        expiry.clientRequested(at: now)
-        return readTime(at: now)
-    }
+    /// For reads without a queue or another thread. Nil unless the published lease holds. A read through the queue renews that of a quiescent group.
+    var leasedTable: LeasedTable? { readLease.check(for: table, timing) }
 
     /// The present moment, if this replica leads and no other one can.
     var nowUnderLease: Instant? {
@@ -290,7 +307,7 @@ final class Replica {
 
     private var readStatus: ReadStatus {
         if let cachedReadStatus { return cachedReadStatus }
-        let status = group.readStatus
+        let status: ReadStatus = group.lend { $0.readStatus }
         cachedReadStatus = status
         return status
     }
@@ -369,6 +386,7 @@ final class Replica {
         case .readsDropped(let count): for _ in 0..<count { refuseAsBusy(reads.takeRead().reader) }
         case .expiry(let report):
             expiry.received(report, isLeader: status.leads != nil)
+            publishLease()
             timing.requestIteration()
         case .answers(let outcomes): finishReads { for outcome in outcomes { answered(reads.takeRead(), outcome) } }
         case .longAnswer(let number, let query, let outcome): finishReads { answeredLong(number, query, outcome) }
@@ -426,6 +444,7 @@ final class Replica {
         }
         if let ballot = status.leads, status.level >= .v2 {
             expiry.tick(under: ballot, at: status.level, farRoundTrip: farRoundTrip) { group.configuration.map { Electorate($0.members) } }
+            publishLease()
         }
         if !log.isCommitting { proposeGathered() }
         if timing.now >= status.deadline {
@@ -435,7 +454,7 @@ final class Replica {
         while let next = reads.nextReady(handedUpTo: feed.handedUpTo, leads: status.leads) { act(on: next) }
         if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
         handOverReads()
-        log.commit(afterFlushing: network)
+        log.commit(afterFlushing: network, timing)
     }
 
     private var mayStand: Bool {
@@ -460,6 +479,7 @@ final class Replica {
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
         cachedReadStatus = nil
+        publishLease()
         if hasLostBallot { refuse(proposals.removeAll()) }
         if let write = output.write {
             if case .proposed = input { proposals.assign(write.entries) }
@@ -503,4 +523,9 @@ final class Replica {
         case .snapshot: step(.ledgerRead(request, LogRows(entries: [], compactedUpTo: request.from)))
         }
     }
+}
+
+extension Group {
+    /// The compiler copies a whole group out of its owner for a call that does not mutate it.
+    @inline(never) fileprivate mutating func lend<Value>(_ body: (inout Group) -> Value) -> Value { body(&self) }
 }

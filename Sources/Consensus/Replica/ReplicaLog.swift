@@ -11,6 +11,7 @@ final class ReplicaLog {
     private let readBytesMax: Int
     /// The writes that have come since the last commit began.
     private var batch: LedgerWrite?
+    private(set) var hasBatch: Bool = false
     private(set) var isCommitting: Bool = false
     private var reads: [UInt64: LogRequest] = [:]
     private var localReads: [UInt64: ([SlottedEntry]) -> Void] = [:]
@@ -31,19 +32,24 @@ final class ReplicaLog {
         compaction = CompactionPolicy(tailSlots: tailSlots)
     }
 
-    var hasBatch: Bool { batch != nil }
     var readCount: Int { reads.count }
 
-    func add(_ write: LedgerWrite) { if batch == nil { batch = write } else { batch?.merge(write) } }
+    func add(_ write: LedgerWrite) {
+        if hasBatch { batch?.merge(write) } else { batch = write }
+        hasBatch = true
+    }
 
     /// Commits the batch, unless a commit is in flight.
-    func commit(afterFlushing network: any NetworkPort) {
-        guard !isCommitting, let write = batch else { return }
-        batch = nil
+    func commit(afterFlushing network: any NetworkPort, _ timing: any TimingPort) {
+        guard !isCommitting, hasBatch, let write = batch.take() else { return }
+        hasBatch = false
         isCommitting = true
-        // The followers' commits must begin no later than this one, which may take this thread's processor.
-        network.flush()
-        ledger.commit(write)
+        // The messages of all shards leave together.
+        timing.afterIterations { [ledger] in
+            // The followers' commits must begin no later than this one, which may take this thread's processor.
+            network.flush()
+            ledger.commit(write)
+        }
     }
 
     func read(_ request: LogRequest) {

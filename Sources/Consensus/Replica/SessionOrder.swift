@@ -3,7 +3,7 @@ import ShardState
 
 /// Tracks what a leader has proposed for each session under its ballot. It takes a session's commands in order, and each only once.
 struct SessionOrder {
-    fileprivate struct Progress {
+    private struct Progress {
         var lastProposed: UInt64 = 0
         var lastApplied: UInt64 = 0
         /// The last command that has an entry, or will get one.
@@ -17,59 +17,64 @@ struct SessionOrder {
         }
     }
 
-    fileprivate typealias Sessions = [SessionID: Progress]
-
-    /// The result of one lookup, which serves the checks of a command. Any change may grow the dictionary, and so ends its validity.
-    struct Lookup {
-        fileprivate let index: Sessions.Index?
-    }
-
     private var ballot: Ballot?
-    private var sessions: Sessions = [:]
+    private var sessions: [Progress] = []
+    private var positions: [SessionID: Int] = [:]
+    /// Neighbouring commands mostly have the same session, and each command needs it several times.
+    private var recent: (session: SessionID, position: Int)?
 
-    mutating func lookUp(_ session: SessionID, under ballot: Ballot) -> Lookup {
-        if self.ballot != ballot {
-            self.ballot = ballot
-            sessions = [:]
-        }
-        return Lookup(index: sessions.index(forKey: session))
+    init(ballot: Ballot? = nil) { self.ballot = ballot }
+
+    private mutating func position(of session: SessionID) -> Int? {
+        if recent?.session != session { recent = positions[session].map { (session, $0) } }
+        return recent?.position
     }
+
+    /// Call this before a command is checked.
+    mutating func follow(_ ballot: Ballot) { if self.ballot != ballot { self = SessionOrder(ballot: ballot) } }
 
     /// Whether the command has been proposed and not applied yet.
-    func isInFlight(_ sequence: UInt64, of lookup: Lookup) -> Bool {
-        guard let index = lookup.index else { return false }
-        return sequence <= sessions.values[index].lastProposed && sequence > sessions.values[index].lastApplied
-            || sessions.values[index].overtaken.contains(sequence)
+    mutating func isInFlight(_ sequence: UInt64, of session: SessionID) -> Bool {
+        guard let index = position(of: session) else { return false }
+        return sequence <= sessions[index].lastProposed && sequence > sessions[index].lastApplied
+            || sessions[index].overtaken.contains(sequence)
     }
 
     /// Whether a command that the session has sent after `previous` comes next.
-    func follows(_ previous: UInt64, of lookup: Lookup) -> Bool {
-        guard previous != 0, let index = lookup.index else { return previous == 0 }
-        return sessions.values[index].lastProposed == previous || isInFlight(previous, of: lookup)
+    mutating func follows(_ previous: UInt64, of session: SessionID) -> Bool {
+        guard previous != 0, let index = position(of: session) else { return previous == 0 }
+        return sessions[index].lastProposed == previous || isInFlight(previous, of: session)
     }
 
     /// A procedure may need no entry.
     mutating func proposed(_ sequence: UInt64, of session: SessionID, isLogged: Bool) {
-        sessions[session, default: Progress()].add(sequence, isLogged: isLogged)
+        if position(of: session) == nil {
+            positions[session] = sessions.count
+            sessions.append(Progress())
+        }
+        change(session) { $0.add(sequence, isLogged: isLogged) }
+    }
+
+    private mutating func change(_ session: SessionID, _ body: (inout Progress) -> Void) {
+        if let index = position(of: session) { body(&sessions[index]) }
     }
 
     /// A procedure has turned out to need an entry.
-    mutating func logged(_ sequence: UInt64, of session: SessionID) {
-        if sequence > sessions[session]?.lastLogged ?? .max { sessions[session]?.lastLogged = sequence }
-    }
+    mutating func logged(_ sequence: UInt64, of session: SessionID) { change(session) { $0.lastLogged = max($0.lastLogged, sequence) } }
 
-    mutating func waits(_ id: CommandID) { sessions[id.session]?.overtaken.insert(id.sequence) }
+    mutating func waits(_ id: CommandID) { change(id.session) { $0.overtaken.insert(id.sequence) } }
 
-    mutating func answeredWithoutEntry(_ id: CommandID) { sessions[id.session]?.overtaken.remove(id.sequence) }
+    mutating func answeredWithoutEntry(_ id: CommandID) { change(id.session) { $0.overtaken.remove(id.sequence) } }
 
     func hasUnapplied(_ session: SessionID) -> Bool {
-        sessions[session].map { $0.lastLogged > $0.lastApplied || !$0.overtaken.isEmpty } ?? false
+        positions[session].map { sessions[$0].lastLogged > sessions[$0].lastApplied || !sessions[$0].overtaken.isEmpty } ?? false
     }
 
     mutating func applied(_ command: AppliedCommand) {
-        guard let index = sessions.index(forKey: command.session) else { return }
-        let wasOvertaken: Bool =
-            !sessions.values[index].overtaken.isEmpty && sessions.values[index].overtaken.remove(command.sequence) != nil
-        sessions.values[index].lastApplied = wasOvertaken ? max(command.sequence, sessions.values[index].lastApplied) : command.sequence
+        let sequence: UInt64 = command.sequence
+        change(command.session) { progress in
+            let wasOvertaken: Bool = !progress.overtaken.isEmpty && progress.overtaken.remove(sequence) != nil
+            progress.lastApplied = wasOvertaken ? max(sequence, progress.lastApplied) : sequence
+        }
     }
 }

@@ -271,11 +271,21 @@ package final class ShardServer: CommandExecutor {
     }
 
     private func arm() {
-        let deadline = min(
-            replica.status.deadline, replica.expiry.deadline(under: replica.status.leads), levelGate.deadline, clients.deadline,
-            queries.blockedClients?.deadline ?? .distantFuture, changes.deadline,
-            senders.deadline, claim?.deadline ?? .distantFuture, snapshots.deadline, hashes.deadline,
-            replica.proposals.waiting.deadline, operatorTasks.deadline, transactions.deadline)
+        // `min` of many arguments would allocate an array in each iteration.
+        var deadline: Instant = replica.status.deadline
+        func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
+        include(replica.expiry.deadline(under: replica.status.leads))
+        include(replica.proposals.waiting.deadline)
+        include(levelGate.deadline)
+        include(clients.deadline)
+        include(queries.blockedClients?.deadline)
+        include(changes.deadline)
+        include(senders.deadline)
+        include(claim?.deadline)
+        include(snapshots.deadline)
+        include(hashes.deadline)
+        include(operatorTasks.deadline)
+        include(transactions.deadline)
         timer.arm(at: deadline, timing)
     }
 
@@ -312,13 +322,14 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
-    package func answerAtOnce(_ command: Command) -> Outcome? {
-        guard replica.status.leads != nil, !isHandlingInput, !levelGate.holds(command, replica.status) else { return nil }
-        return switch command {
-        case .query(let query): replica.answerAtOnce(query)
-        case .mutation(.procedure(let procedure)): proposals.procedures?.answerAtOnce(procedure)
-        case .mutation: nil
-        }
+    /// For the node's other event loops.
+    package var readLease: ReadLease { replica.readLease }
+
+    package func leasedTable() -> LeasedTable? { replica.leasedTable }
+
+    package func answerAtOnce(_ procedure: Procedure) -> Outcome? {
+        guard replica.status.leads != nil, !levelGate.holds(.mutation(.procedure(procedure)), replica.status) else { return nil }
+        return proposals.procedures?.answerAtOnce(procedure)
     }
 
     private func answer(_ answer: ReplicaAnswer) {
@@ -374,6 +385,7 @@ package final class ShardServer: CommandExecutor {
     package func close(isOverdue: Bool) -> Bool {
         guard !load.hasClients || isOverdue && !clients.awaitsOutcomes else { return false }
         isClosed = true
+        replica.readLease.publish(nil)
         for refuse in levelGate.removeAll() + clients.removeQueries() + replica.reads.localCompletions { refuse(.failed(.replicaRemoved)) }
         return true
     }

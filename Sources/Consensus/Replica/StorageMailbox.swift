@@ -53,6 +53,7 @@ package final class StorageMailbox: Sendable {
     package func take(for exists: (_ ordinal: Int) -> Bool = { _ in true }) -> [Completion] {
         state.withLock { state in
             state.isNotified = false
+            guard !state.completions.isEmpty else { return [] }
             let completions = state.completions
             state.completions = completions.filter { !exists($0.ordinal) }
             return state.completions.isEmpty ? completions : completions.filter { exists($0.ordinal) }

@@ -65,7 +65,7 @@ extension ClusterDescription {
 
     /// A router asks a shard's source for the keys first. A source that never had them would answer from nothing.
     private func obstacle(toSplitsOf next: ClusterDescription) -> String? {
-        guard [self, next].allSatisfy({ $0.removedShards.isEmpty && $0.ownerOrdinals.count == $0.shards.count }) else {
+        guard [self, next].allSatisfy({ $0.removedShards.isEmpty && $0.owners.count == $0.shards.count }) else {
             return MergeRules(self).obstacle(to: MergeRules(next))
         }
         let nextShards = Dictionary(uniqueKeysWithValues: next.shards.map { ($0.id, $0) })

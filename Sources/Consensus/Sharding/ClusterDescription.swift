@@ -10,8 +10,7 @@ package struct ClusterDescription: Hashable, Sendable {
     /// Those that have no group any more.
     package let removedShards: [ShardDescription]
     package let history: ShardHistory
-    /// The indices in `shards` of those that are not merged.
-    let ownerOrdinals: [Int]
+    package let keyOwners: KeyOwners
     package let settings: ClusterSettings
     /// Nil if nothing is encrypted.
     package let encryption: EncryptionSettings?
@@ -32,12 +31,12 @@ package struct ClusterDescription: Hashable, Sendable {
         self.shards = existing
         removedShards = ordered.filter(\.isRemoved)
         history = ShardHistory(ordered)
-        ownerOrdinals = existing.indices.filter { existing[$0].target == nil }
+        keyOwners = KeyOwners(existing)
         self.settings = settings
     }
 
     /// The shards that have keys once `decree apply` is through. Ascending.
-    package var owners: [ShardDescription] { ownerOrdinals.map { shards[$0] } }
+    package var owners: [ShardDescription] { keyOwners.ordinals.map { shards[$0] } }
 
     /// The length of an array that is indexed by node id.
     package var nodeIndexCount: Int { Int(nodes.map(\.id.rawValue).max() ?? 0) + 1 }

@@ -102,7 +102,12 @@ final class ProcedureRun {
             try? checkMemory(reply.readableBytes)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
-        guard charge(0, after: engine.thread.now - startedAt) else { return nil }
+        let elapsed: TimeAmount = engine.thread.now - startedAt
+        if mutations.isEmpty {
+            source.chargeFinished(stepsDue(0, after: elapsed))
+        } else {
+            guard charge(0, after: elapsed) else { return nil }
+        }
         // A script can answer with any error, and its node must not take that for a sign to run it again.
         if reply.readableBytesView.elementsEqual(Procedure.needsOtherShardReply) { reply.setString(".", at: reply.writerIndex - 3) }
         let answer: ProcedureReply = ProcedureReply(
@@ -138,9 +143,13 @@ final class ProcedureRun {
 
     /// Returns false if the rows refuse further work.
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
-        let due = max(steps, Int(elapsed.nanoseconds / Self.nanosecondsOfStep) - chargedSteps)
+        let due: Int = stepsDue(steps, after: elapsed)
         chargedSteps += due
         return (try? reading { try source.charge(due) }) != nil
+    }
+
+    private func stepsDue(_ steps: Int, after elapsed: TimeAmount) -> Int {
+        max(steps, Int(elapsed.nanoseconds / Self.nanosecondsOfStep) - chargedSteps)
     }
 
     private func ended(with reply: String) -> ProcedureResult {

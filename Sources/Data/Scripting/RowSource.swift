@@ -22,6 +22,8 @@ protocol RowSource {
     func answer(_ query: Query) throws -> Outcome
     /// Counts the procedure's own work. A step is about one instruction of Lua.
     func charge(_ steps: Int) throws
+    /// The same for the last steps of a procedure that has written nothing. Its result is kept.
+    func chargeFinished(_ steps: Int)
     /// Nil if the procedure's own time holds for the command.
     func time(for command: Command) throws -> UInt64?
 }
@@ -31,6 +33,7 @@ extension RowSource {
     var networkTime: TimeAmount { .zero }
     var hasGuessed: Bool { false }
 
+    func chargeFinished(_ steps: Int) {}
     func time(for command: Command) -> UInt64? { nil }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {

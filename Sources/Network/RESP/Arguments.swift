@@ -1,19 +1,19 @@
 /// A request's arguments, as they lie in the receive buffer. There is at least one, and the first is the command's name. They are valid only
 /// while the request is handled: copy what you keep.
-package struct Arguments {
-    private let bytes: UnsafeRawBufferPointer
-    private let spans: [ArgumentSpan]
+@usableFromInline package struct Arguments {
+    @usableFromInline let bytes: UnsafeRawBufferPointer
+    @usableFromInline let spans: [ArgumentSpan]
 
     init(bytes: UnsafeRawBufferPointer, spans: [ArgumentSpan]) {
         self.bytes = bytes
         self.spans = spans
     }
 
-    package var count: Int { spans.count }
+    @inlinable package var count: Int { spans.count }
 
     package func dropFirst(_ count: Int) -> Arguments { Arguments(bytes: bytes, spans: Array(spans.dropFirst(count))) }
 
-    package subscript(index: Int) -> UnsafeRawBufferPointer {
+    @inlinable package subscript(index: Int) -> UnsafeRawBufferPointer {
         let span = spans[index]
         return UnsafeRawBufferPointer(rebasing: bytes[Int(span.start)..<Int(span.start) + Int(span.count)])
     }

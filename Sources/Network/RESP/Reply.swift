@@ -20,6 +20,8 @@ package enum Reply: Hashable, Sendable {
     case strings([[UInt8]?])
     /// Keys and values, alternating. RESP2 has an array instead.
     case map([Reply])
+    /// The same for strings.
+    case stringMap([[UInt8]?])
     /// RESP2 has an array instead.
     case set([Reply])
     /// Two items for each pair. RESP3 has an array of pairs, and RESP2 a flat array.
@@ -31,7 +33,7 @@ package enum Reply: Hashable, Sendable {
     /// In RESP already, in the client's version.
     case written([UInt8])
 
-    package static let ok: Reply = .simple("OK")
+    package static var ok: Reply { .simple("OK") }
 
     package static func string(_ bytes: [UInt8]?) -> Reply { bytes.map(Reply.bulk) ?? .null }
     package static func number(_ value: Int64?) -> Reply { value.map(Reply.integer) ?? .null }
@@ -62,7 +64,7 @@ package enum Reply: Hashable, Sendable {
         switch self {
         case .simple(let text), .error(let text), .text(let text), .verbatim(let text), .decimal(let text): text.utf8.count + 16
         case .bulk(let bytes), .written(let bytes): bytes.count + 16
-        case .strings(let strings): strings.reduce(16) { $0 + ($1?.count ?? 0) + 16 }
+        case .strings(let strings), .stringMap(let strings): strings.reduce(16) { $0 + ($1?.count ?? 0) + 16 }
         case .integer, .null, .nullArray: 16
         case .array(let items), .map(let items), .set(let items), .pairs(let items), .keyed(let items), .push(let items):
             items.reduce(16) { $0 + $1.byteCount }

@@ -8,7 +8,7 @@ extension ByteBuffer {
         case .error(let text): writeError(text)
         case .integer(let value): writeNumber(":", value)
         case .decimal(let digits): version == .resp3 ? writeLine(",", digits) : writeText(digits)
-        case .bulk(let bytes): writeBulk(bytes)
+        case .bulk(let bytes): bytes.withUnsafeBytes { writeBulk($0) }
         case .text(let text): writeText(text)
         case .verbatim(let text):
             guard version == .resp3 else { return writeText(text) }
@@ -16,15 +16,16 @@ extension ByteBuffer {
             writeStaticString("txt:")
             writeString(text)
             writeStaticString("\r\n")
-        case .null: writeStaticString(version == .resp3 ? "_\r\n" : "$-1\r\n")
+        case .null: writeStaticString(version.null)
         case .nullArray: writeStaticString(version == .resp3 ? "_\r\n" : "*-1\r\n")
         case .written(let bytes): writeBytes(bytes)
         case .array(let items): writeItems("*", items.count, items, as: version)
         case .map(let items):
             version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writeItems("*", items.count, items, as: version)
-        case .strings(let strings):
-            writeNumber("*", Int64(strings.count))
-            for string in strings { if let string { writeBulk(string) } else { write(.null, as: version) } }
+        case .strings(let strings): writeStrings("*", strings.count, strings, as: version)
+        case .stringMap(let strings):
+            let isMap: Bool = version == .resp3
+            writeStrings(isMap ? "%" : "*", isMap ? strings.count / 2 : strings.count, strings, as: version)
         case .pairs(let items): version == .resp3 ? writePairs(items, as: version) : writeItems("*", items.count, items, as: version)
         case .keyed(let items): version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writePairs(items, as: version)
         case .push(let items): writeItems(version == .resp3 ? ">" : "*", items.count, items, as: version)
@@ -33,36 +34,28 @@ extension ByteBuffer {
     }
 
     package mutating func writeNumber(_ type: StaticString, _ value: Int64) {
-        writeWithUnsafeMutableBytes(minimumWritableBytes: Self.numberBytesMax) { Self.putNumber(type, value, into: $0) }
+        write(bytesMax: ReplyCursor.numberBytesMax) { $0.putNumber(type, value) }
     }
 
-    private static let numberBytesMax: Int = 24
-
-    /// Returns the length of the line. Nearly every reply has a number, and a `String` of it would cost more than the rest of a short reply.
-    private static func putNumber(_ type: StaticString, _ value: Int64, into line: UnsafeMutableRawBufferPointer) -> Int {
-        var rest = value.magnitude
-        var end = value < 0 ? 2 : 1
-        line[0] = type.utf8Start[0]
-        line[1] = UInt8(ascii: "-")
-        let start = end
-        repeat {
-            line[end] = UInt8(ascii: "0") + UInt8(rest % 10)
-            rest = rest / 10
-            end = end + 1
-        } while rest > 0
-        line[start..<end].reverse()
-        (line[end], line[end + 1]) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
-        return end + 2
+    package mutating func writeBulk(_ bytes: UnsafeRawBufferPointer) {
+        write(bytesMax: ReplyCursor.bulkBytesMax(bytes.count)) { $0.putBulk(bytes) }
     }
 
-    /// In one write, since each write checks the buffer's owner and its capacity.
-    private mutating func writeBulk(_ bytes: [UInt8]) {
-        writeWithUnsafeMutableBytes(minimumWritableBytes: Self.numberBytesMax + bytes.count + 2) { free in
-            let start = Self.putNumber("$", Int64(bytes.count), into: free)
-            let end = start + bytes.count
-            bytes.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: free[start..<end]).copyMemory(from: $0) }
-            (free[end], free[end + 1]) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
-            return end + 2
+    private mutating func writeStrings(_ type: StaticString, _ count: Int, _ strings: [[UInt8]?], as version: ProtocolVersion) {
+        write(bytesMax: strings.reduce(ReplyCursor.numberBytesMax) { $0 + ReplyCursor.bulkBytesMax($1?.count ?? 0) }) { cursor in
+            cursor.putNumber(type, Int64(count))
+            for string in strings {
+                if let string { string.withUnsafeBytes { cursor.putBulk($0) } } else { cursor.put(version.null) }
+            }
+        }
+    }
+
+    /// A reply is one write where possible, since each write checks the buffer's owner and its capacity.
+    @inline(__always) private mutating func write(bytesMax: Int, _ body: (inout ReplyCursor) -> Void) {
+        writeWithUnsafeMutableBytes(minimumWritableBytes: bytesMax) { free in
+            var cursor: ReplyCursor = ReplyCursor(free)
+            body(&cursor)
+            return cursor.count
         }
     }
 
@@ -82,13 +75,14 @@ extension ByteBuffer {
 
     /// Replaces line breaks by spaces. A line break would end the reply early, and the rest of the text would be read as further replies.
     private mutating func writeLine(_ type: StaticString, _ text: String) {
-        writeStaticString(type)
-        if text.isOneLine {
-            writeString(text)
-        } else {
-            writeBytes(text.utf8.map { $0 == UInt8(ascii: "\r") || $0 == UInt8(ascii: "\n") ? UInt8(ascii: " ") : $0 })
+        var text: String = text
+        text.withUTF8 { bytes in
+            write(bytesMax: type.utf8CodeUnitCount + bytes.count + 2) { cursor in
+                cursor.put(type)
+                for byte in bytes { cursor.put(byte == UInt8(ascii: "\r") || byte == UInt8(ascii: "\n") ? UInt8(ascii: " ") : byte) }
+                cursor.endLine()
+            }
         }
-        writeStaticString("\r\n")
     }
 
     private mutating func writePairs(_ items: [Reply], as version: ProtocolVersion) {
@@ -106,10 +100,6 @@ extension ByteBuffer {
     }
 }
 
-extension String {
-    /// Looks at the bytes in place if they are contiguous, as they nearly always are. Refusals come in floods, so this has to be fast.
-    fileprivate var isOneLine: Bool {
-        let isInPlace = utf8.withContiguousStorageIfAvailable { !$0.contains(UInt8(ascii: "\r")) && !$0.contains(UInt8(ascii: "\n")) }
-        return isInPlace ?? utf8.allSatisfy { $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }
-    }
+extension ProtocolVersion {
+    fileprivate var null: StaticString { self == .resp3 ? "_\r\n" : "$-1\r\n" }
 }

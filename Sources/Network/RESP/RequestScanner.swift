@@ -4,9 +4,9 @@ package struct ProtocolError: Error, Hashable {
 }
 
 /// The position of an argument, relative to the first byte of the buffer behind its `Arguments`.
-struct ArgumentSpan {
-    let start: UInt32
-    let count: UInt32
+@usableFromInline struct ArgumentSpan: Sendable {
+    @usableFromInline let start: UInt32
+    @usableFromInline let count: UInt32
 }
 
 /// Finds the arguments of one request in place. It remembers how far it has read, so that a request that arrives in many pieces is scanned
@@ -122,7 +122,26 @@ package struct RequestScanner: Sendable {
     }
 
     /// The number that follows the byte at `position`, up to its CRLF; nil while the rest is missing.
-    private mutating func number(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError) -> Int? {
+    @inline(__always) private mutating func number(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError)
+        -> Int?
+    {
+        let digits = position + 1
+        // Nearly all numbers are short and positive, and are parsed in one pass.
+        var value: Int = 0
+        var end: Int = digits
+        let shortEnd: Int = min(bytes.count - 2, digits + 8)
+        while end < shortEnd, bytes[end] &- UInt8(ascii: "0") < 10, value > 0 || bytes[end] != UInt8(ascii: "0") {
+            value = value &* 10 &+ Int(bytes[end] &- UInt8(ascii: "0"))
+            end &+= 1
+        }
+        guard value > 0, bytes[end] == UInt8(ascii: "\r"), bytes[end + 1] == UInt8(ascii: "\n") else {
+            return try anyNumber(in: bytes, of: noun, tooLong: tooLong)
+        }
+        position = end + 2
+        return value
+    }
+
+    private mutating func anyNumber(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError) -> Int? {
         let digits = position + 1
         // The longest valid number has 20 characters, so a longer one without an end is an error.
         let searchEnd = min(bytes.count, digits + 32)

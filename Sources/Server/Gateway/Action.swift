@@ -12,17 +12,17 @@ struct ProcedureRequest {
     let keys: [Key]
 }
 
-/// What the gateway has to do for a request.
+/// What the gateway has to do for a request. Large cases are boxed, so that an action is cheap to copy.
 enum Action {
     /// `orElse` is the request, if the read may turn out to need a procedure.
-    case query(ServiceRequest, ReplyForm, orElse: [Bytes]? = nil)
-    case mutation(Mutation, ReplyForm)
+    indirect case query(ServiceRequest, ReplyForm, orElse: [Bytes]? = nil)
+    indirect case mutation(Mutation, ReplyForm)
     indirect case blocked(BlockedRequest)
     /// Remembers which command wrote these keys last.
     case watch([[UInt8]])
     indirect case execute(QueuedTransaction)
-    case subscription(Gateway.SubscriptionChange, SubscriptionKind)
-    case publish(Publication)
+    indirect case subscription(Gateway.SubscriptionChange, SubscriptionKind)
+    indirect case publish(Publication)
     indirect case procedure(ProcedureRequest)
     /// Defines functions, from their sources.
     case loadLibraries([Bytes], LibraryChange.Policy, answersName: Bool)

@@ -8,7 +8,7 @@ import Replica
 /// One client's connection: handles the events of its channel, and applies backpressure to its requests and replies.
 ///
 ///     bytes → RequestReader → ActionDispatcher → PipelineOrder → CommandService
-///                                                                    │ completions, in any order
+///                   └→ ImmediateReads ─┐                             │ completions, in any order
 ///     socket ← ReplyOutput ← ReplyWriter (in order)  ←───────────────┘
 ///
 /// Requests are taken one after the other. Neighbouring mutations are handed to the service without waiting for each
@@ -32,6 +32,10 @@ package final class ClientHandler: ChannelDuplexHandler {
     let gateway: Gateway
     let reader: RequestReader
     let replies: ReplyWriter
+    private(set) lazy var reads: ImmediateReads = ImmediateReads(gateway, replies: replies) { [unowned self] in
+        updateMemoryAccount()
+        return hasRoom(for: $0)
+    }
     private(set) lazy var order: PipelineOrder = PipelineOrder(self)
     private(set) lazy var transactions: TransactionExecutor = TransactionExecutor(self)
     /// Nil until the gateway has admitted the connection.
@@ -121,7 +125,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         schedule.isReading = false
         if flow.readCompleted() { gateway.scheduler.throttle(self) }
         // The loop sends the replies of all connections in one batch, because waking a client costs the sender more than a read.
-        if replies.output.isEmpty { process() } else { scheduleProcessing() }
+        let isAlone: Bool = gateway.scheduler.isOnlyReader(self)
+        if replies.output.isEmpty || isAlone { process() } else { scheduleProcessing() }
     }
 
     package func read(context: ChannelHandlerContext) {
@@ -198,16 +203,28 @@ package final class ClientHandler: ChannelDuplexHandler {
         reader.current.startedAt = gateway.eventLoop.now
         flow.beginBatch()
         let dispatcher: ActionDispatcher = ActionDispatcher(handler: self, client: interpreter.client)
-        repeat {
-            let limit: ClientFlow.Pause? = flow.reasonToPause(hasNext: waiting.next != nil, owedReplies: replies.ring.count)
+        let reads: ImmediateReads = reads
+        reads.forgetLease()
+        var isWaiting: Bool = waiting.next != nil
+        requests: repeat {
+            let limit: ClientFlow.Pause? = flow.reasonToPause(hasNext: isWaiting, owedReplies: replies.ring.count)
             flow.pauses(for: limit ?? pauseForOtherWork ?? pauseForMemory ?? .input)
             guard flow.pause == .input else { break }
-            guard let action = waiting.next ?? reader.nextAction(interpreter, for: self) else { break }
-            waiting.next = nil
-            // A client that has closed its side may be gone, and would lose the next element that comes.
-            dispatcher.dispatch(flow.isInputClosed ? action.withoutWaiting : action)
-        } while waiting.next == nil
-        if waiting.next != nil || barrier != nil { flow.waitsForOtherKind() }
+            let waited: RequestReader.Taken? = isWaiting ? waiting.next.take().map(RequestReader.Taken.action) : nil
+            switch waited ?? reader.takeRequest(interpreter, for: self) {
+            case .nothing: break requests
+            case .empty: isWaiting = false
+            case .answered:
+                flow.took()
+                observeReply(reads.lastByteCount, isQuery: true)
+            case .action(let action):
+                reads.forgetLease()
+                // A client that has closed its side may be gone, and would lose the next element that comes.
+                dispatcher.dispatch(flow.isInputClosed ? action.withoutWaiting : action)
+                isWaiting = waiting.next != nil
+            }
+        } while !isWaiting
+        if isWaiting || barrier != nil { flow.waitsForOtherKind() }
         if reader.bufferedBytes == 0 || flow.isLastTaken { reader.discardInput() }
     }
 
@@ -307,12 +324,16 @@ package final class ClientHandler: ChannelDuplexHandler {
         answered(sequence, answer, answer.byteCount, isQuery: isQuery)
     }
 
-    /// The size of a shard's answer says how large the next ones may be.
     func answered(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
+        observeReply(byteCount, isQuery: isQuery)
+        fill(sequence, answer, byteCount, isQuery: isQuery)
+    }
+
+    /// The size of a shard's answer says how large the next ones may be.
+    private func observeReply(_ byteCount: Int, isQuery: Bool) {
         account.estimate.observe(byteCount)
         gateway.replyEstimate.observe(byteCount)
         if isQuery { order.estimate.observe(byteCount) }
-        fill(sequence, answer, byteCount, isQuery: isQuery)
     }
 
     /// Without memory for the reply, a query is refused. The reply to a mutation must reach the client, or the connection closes.

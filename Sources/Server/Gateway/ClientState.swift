@@ -70,7 +70,7 @@ final class ClientState {
     /// The latest `XREADGROUP` that has shown its consumer to the group before it blocked.
     var announcedRead: (command: Command, at: NIODeadline)?
 
-    var isSubscriber: Bool { subscriptions.values.contains { !$0.isEmpty } }
+    var isSubscriber: Bool { !subscriptions.isEmpty && subscriptions.values.contains { !$0.isEmpty } }
 
     /// As Redis counts them: channels and patterns together, and channels of `SSUBSCRIBE` by themselves.
     func subscriptionCount(with kind: SubscriptionKind) -> Int {

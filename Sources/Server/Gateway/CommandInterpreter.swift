@@ -13,8 +13,8 @@ final class CommandInterpreter {
 
     var queue: TransactionQueue { TransactionQueue(gateway: gateway, client: client) }
 
-    /// `parsed` is what the parser has already made of the request.
-    func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil) -> Action {
+    /// `parsed` is what the parser has already made of the request. Nil if `reads` has answered the request.
+    func interpret(_ arguments: Arguments, parsed: ParsedRequest? = nil, reads: ImmediateReads? = nil) -> Action? {
         gateway.counters.commands += 1
         gateway.rate.add(at: client.lastRequestAt)
         // An unknown command must not count as the one before it.
@@ -29,7 +29,8 @@ final class CommandInterpreter {
             if !client.isUnrestricted { try checkACL(command, arguments) }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return queue.enqueue(command, arguments) }
-            let action: Action = try perform(command, arguments, parsed)
+            if command.traits.contains(.returnsString), reads?.answer(stringAt: arguments[1], client) == true { return nil }
+            guard let action = try perform(command, arguments, parsed, reads) else { return nil }
             return gateway.namesOtherNode ? gateway.sentinelClients.refusal(of: action, from: client) ?? action : action
         } catch {
             return .error(error.text)
@@ -43,9 +44,13 @@ final class CommandInterpreter {
         }
     }
 
-    private func perform(_ command: CommandSpecification, _ arguments: Arguments, _ known: ParsedRequest?) throws(RequestError) -> Action {
+    private func perform(_ command: CommandSpecification, _ arguments: Arguments, _ known: ParsedRequest?, _ reads: ImmediateReads?)
+        throws(RequestError) -> Action?
+    {
         if let data = command.data {
-            let parsed: ParsedCommand = if let known { try known.get() } else { try gateway.parse(data, arguments, in: client.database) }
+            let parsed: ParsedCommand =
+                if let known { try known.result.get() } else { try gateway.parse(data, arguments, in: client.database) }
+            if reads?.answer(parsed, client) == true { return nil }
             let action = Action(parsed, isLocal: client.readsLocally)
             guard parsed.hasProcedureFallback else { return action }
             if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {
@@ -61,8 +66,8 @@ final class CommandInterpreter {
     /// Carries out a command that was queued and does not concern keys. If the reply comes later, `later` gets it, and null stands in for it.
     func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
         switch interpret(arguments) {
-        case .reply(let reply), .lastReply(let reply), .acknowledged(let reply): return reply
-        case .gathered(let gathered, _):
+        case .reply(let reply)?, .lastReply(let reply)?, .acknowledged(let reply)?: return reply
+        case .gathered(let gathered, _)?:
             later(gathered)
             return .null
         default: return .error("ERR this command can't be part of a transaction")

@@ -1,7 +1,7 @@
 import RESP
 
 /// A command's name in upper case, packed into 64-bit integers, so that it is compared and hashed without its bytes.
-struct CommandName: Hashable, Sendable {
+struct CommandName: Equatable, Sendable {
     private let high: UInt64
     private let middle: UInt64
     private let low: UInt64
@@ -21,6 +21,9 @@ struct CommandName: Hashable, Sendable {
         self.middle = middle
         self.low = low
     }
+
+    /// The names are not chosen by clients, so a multiplication spreads them well enough.
+    var quickHash: Int { Int(truncatingIfNeeded: ((low ^ middle &* 31 ^ high) &* 0x9E37_79B9_7F4A_7C15) >> 40) }
 
     init?(_ name: String) {
         let packed = Array(name.utf8).withUnsafeBytes { CommandName($0) }

@@ -20,6 +20,8 @@ final class CommandSpecification: Sendable {
         static let namesOneChannel: Traits = Traits(rawValue: 4)
         static let namesChannels: Traits = Traits(rawValue: 8)
         static let namesPatterns: Traits = Traits(rawValue: 16)
+        /// `GET`, whose reply is the string at its only argument.
+        static let returnsString: Traits = Traits(rawValue: 32)
     }
 
     let description: CommandDescription
@@ -43,7 +45,7 @@ final class CommandSpecification: Sendable {
         (description, self.data, scriptRole) = (data.description, data, .data(data))
         handler = nil
         prepare = nil
-        traits = []
+        traits = data.description.name == "get" ? .returnsString : []
         subcommands = []
     }
 

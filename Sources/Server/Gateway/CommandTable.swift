@@ -12,23 +12,30 @@ enum CommandTable {
     /// Each command, followed by its subcommands.
     static let withSubcommands: [CommandSpecification] = all.flatMap { [$0] + $0.subcommands }
 
-    private static let byName: [CommandName: CommandSpecification] = {
-        var table: [CommandName: CommandSpecification] = [:]
+    private static let placeCount: Int = 1024
+
+    /// Open addressing with linear probing. The standard hash function would cost a tenth of a pipelined read.
+    private static let byName: [(name: CommandName, command: CommandSpecification)?] = {
+        precondition(all.count <= placeCount / 2, "a look-up soon meets an empty place")
+        var table: [(name: CommandName, command: CommandSpecification)?] = Array(repeating: nil, count: placeCount)
         for command in all {
-            if let name = CommandName(command.name) { table[name] = command }
+            guard let name = CommandName(command.name) else { continue }
+            var place: Int = name.quickHash % placeCount
+            while table[place] != nil { place = (place + 1) % placeCount }
+            table[place] = (name, command)
         }
         return table
     }()
 
-    // The two most frequent commands are found without hashing.
-    private static let get = (name: CommandName("GET"), command: find("get"))
-    private static let set = (name: CommandName("SET"), command: find("set"))
+    static func find(_ bytes: UnsafeRawBufferPointer) -> CommandSpecification? { CommandName(bytes).flatMap(find) }
 
-    static func find(_ bytes: UnsafeRawBufferPointer) -> CommandSpecification? {
-        guard let name = CommandName(bytes) else { return nil }
-        if name == get.name { return get.command }
-        if name == set.name { return set.command }
-        return byName[name]
+    private static func find(_ name: CommandName) -> CommandSpecification? {
+        var place: Int = name.quickHash % placeCount
+        while let entry = byName[place] {
+            if entry.name == name { return entry.command }
+            place = (place + 1) % placeCount
+        }
+        return nil
     }
 
     /// Finds a command, or a subcommand by its full name: `client|list`.
@@ -49,7 +56,7 @@ enum CommandTable {
         return subcommand
     }
 
-    private static func find(_ name: String) -> CommandSpecification? { CommandName(name).flatMap { byName[$0] } }
+    private static func find(_ name: String) -> CommandSpecification? { CommandName(name).flatMap(find) }
 
     private static let data: [CommandSpecification] = Catalog.commands.filter { !$0.description.name.contains("|") }.map { .init($0) }
 

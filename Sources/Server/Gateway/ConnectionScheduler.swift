@@ -6,6 +6,9 @@ final class ConnectionScheduler {
     private let clock: CommandClock
     private let throttleTime: TimeAmount
     private var ready: [ClientHandler] = []
+    /// Changes places with `ready`, so that neither has to grow again.
+    private var batch: [ClientHandler] = []
+    private var lastReader: ObjectIdentifier?
     private var yielded: [ClientHandler] = []
     private var throttled: [ClientHandler] = []
     /// The connections that `CLIENT PAUSE` holds up.
@@ -20,13 +23,20 @@ final class ConnectionScheduler {
 
     var isBatchScheduled: Bool { !ready.isEmpty }
 
+    /// Call this after each read of a socket. True if the read before was of the same connection, so that no batch of replies is likely.
+    func isOnlyReader(_ handler: ClientHandler) -> Bool {
+        exchange(&lastReader, with: ObjectIdentifier(handler)) == ObjectIdentifier(handler)
+    }
+
     /// Processes the connection after the event loop's current work, so that the replies of one iteration leave in one flush.
     func schedule(_ handler: ClientHandler) {
         ready.append(handler)
         guard ready.count == 1 else { return }
         eventLoop.assumeIsolated().execute { [self] in
             clock.batchBegins()
-            for handler in exchange(&ready, with: []) { handler.process() }
+            swap(&ready, &batch)
+            for handler in batch { handler.process() }
+            batch.removeAll(keepingCapacity: true)
         }
     }
 

@@ -25,6 +25,8 @@ package final class Gateway: LoopMember {
     private(set) var hasMonitors = false
     /// As a Sentinel, the node names another one.
     private(set) var namesOtherNode: Bool = false
+    /// Whether reads may be paused or refused. Asking `options` would copy them.
+    private(set) var holdsBackClients: Bool = false
     var rate: RecentRate = RecentRate()
     /// The port is the real one once the server is bound.
     package internal(set) var address: Address
@@ -77,6 +79,7 @@ package final class Gateway: LoopMember {
         scripts = ScriptRegistry(engine: scriptEngine, shared: shared, eventLoop: eventLoop, broadcast: broadcast)
         self.broadcast = broadcast
         self.wallClockMicroseconds = wallClockMicroseconds
+        holdsBackClients = options.holdsBackClients
         shared.gateways.add(self, on: loop)
         if !options.keyspaceEvents.isOff { service.reportChanges(true) }
     }
@@ -101,6 +104,7 @@ package final class Gateway: LoopMember {
         options = shared.options.withLock { $0 }
         clock.slowLog = options.slowLog
         namesOtherNode = options.sentinel.map { $0.named != $0.own } ?? false
+        holdsBackClients = namesOtherNode || options.holdsBackClients
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
         hasMonitors = isMonitored
         // Tables report what commands change only while a client needs that.
@@ -183,6 +187,7 @@ package final class Gateway: LoopMember {
     }
 
     func pauses(_ action: Action) -> Bool {
+        guard holdsBackClients else { return false }
         if options.awaitsUsers, action.concernsKeys { return true }
         guard let pause = options.pause else { return false }
         return pause.onlyWrites ? action.mayWrite : action.concernsKeys
@@ -211,6 +216,10 @@ extension Gateway {
         let isSendable = operation.byteCount <= limits.commandBytesMax && !operation.needsProcedure
         return isKnownToGroup && isSendable && !isInTransaction ? nil : operation.routedKeys.all
     }
+}
+
+extension SharedGateway.Options {
+    fileprivate var holdsBackClients: Bool { pause != nil || awaitsUsers }
 }
 
 extension CommandParser {

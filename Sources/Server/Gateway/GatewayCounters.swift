@@ -26,6 +26,8 @@ package struct GatewayCounters: Hashable, Sendable {
     private(set) var hits: UInt64 = 0
     private(set) var misses: UInt64 = 0
 
+    mutating func countRead(isHit: Bool) { if isHit { hits += 1 } else { misses += 1 } }
+
     mutating func count(read outcome: Outcome) {
         switch outcome {
         case .value(nil), .values([]), .items([]), .integer(0), .type(nil): misses += 1

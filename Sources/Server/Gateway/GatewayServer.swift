@@ -39,6 +39,8 @@ package final class GatewayServer {
         let encryption = encryption
         let bootstrap = ServerBootstrap(group: eventLoop, childGroup: group)
             .serverChannelOption(.backlog, value: 1024)
+            // A busy loop comes by only every few milliseconds, and by default would take four new clients each time.
+            .serverChannelOption(.maxMessagesPerRead, value: 256)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(AcceptPause(log: log.value)) }

@@ -4,7 +4,12 @@ import RESP
 import Replica
 import Rows
 
-typealias ParsedRequest = Result<ParsedCommand, RequestError>
+/// What the worker has made of a long request. It is a class, so that the many requests without one pass only a nil reference.
+final class ParsedRequest: Sendable {
+    let result: Result<ParsedCommand, RequestError>
+
+    init(_ parse: () throws(RequestError) -> ParsedCommand) { result = Result(catching: parse) }
+}
 
 /// What a connection gives to the `GatewayWorker`.
 struct LongWork {

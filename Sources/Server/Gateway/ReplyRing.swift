@@ -18,17 +18,28 @@ struct ReplyRing {
         case transaction([Outcome], [TransactionReply])
     }
 
-    struct Slot {
+    /// A class, because a slot is looked at and changed many times, and each time would copy all of its references.
+    final class Slot {
         let form: ReplyForm
         /// The protocol version that was in use when the request came.
         let version: ProtocolVersion
-        var answer: Answer
+        fileprivate(set) var answer: Answer
         /// The client wants no reply.
-        var isSilent = false
+        let isSilent: Bool
         /// Nil where the answer was known at once.
-        var command: CommandUnderway?
+        fileprivate(set) var command: CommandUnderway?
         /// Nil unless the client tracks keys.
         var tracked: TrackedCommand?
+
+        init(form: ReplyForm, version: ProtocolVersion, answer: Answer, isSilent: Bool = false, command: consuming CommandUnderway? = nil) {
+            self.form = form
+            self.version = version
+            self.answer = answer
+            self.isSilent = isSilent
+            self.command = command
+        }
+
+        fileprivate var isWaiting: Bool { if case .waiting = answer { true } else { false } }
     }
 
     private var slots: [Slot?] = []
@@ -51,60 +62,53 @@ struct ReplyRing {
         return sequence
     }
 
-    /// Whether the answer to this sequence is still missing.
-    func isWaiting(_ sequence: Int) -> Bool {
-        guard sequence >= head, sequence < head + count, case .waiting? = slots[sequence & (slots.count - 1)]?.answer else {
-            return false
-        }
-        return true
-    }
+    /// Nil if the reply has been written.
+    private subscript(sequence: Int) -> Slot? { sequence >= head && sequence < head + count ? slots[sequence & (slots.count - 1)] : nil }
 
-    mutating func track(_ command: TrackedCommand, of sequence: Int) { slots[sequence & (slots.count - 1)]?.tracked = command }
+    func track(_ command: TrackedCommand, of sequence: Int) { self[sequence]?.tracked = command }
 
     /// That of the oldest reply owed.
-    var firstTracked: TrackedCommand? { count > 0 ? slots[head & (slots.count - 1)]?.tracked : nil }
+    var firstTracked: TrackedCommand? { self[head]?.tracked }
 
     /// Nil if its answer has come.
-    func waitingSlot(_ sequence: Int) -> Slot? { isWaiting(sequence) ? slots[sequence & (slots.count - 1)] : nil }
+    func waitingSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.isWaiting ? $0 : nil } }
 
     /// Whether all earlier replies have been written.
     func isFirst(_ sequence: Int) -> Bool { count > 0 && sequence == head }
 
     /// Returns what has been answered.
     mutating func fill(_ sequence: Int, with answer: Answer) -> CommandUnderway? {
-        invariant(isWaiting(sequence), "a command is answered once")
-        slots[sequence & (slots.count - 1)]?.answer = answer
+        guard let slot = waitingSlot(sequence) else { violated("a command is answered once") }
+        slot.answer = answer
         heldBytes += answer.byteCount
-        return slots[sequence & (slots.count - 1)]?.command
+        return slot.command
     }
 
     /// Says which shard a command concerns, and returns its work. Nil if it has been answered already, or has a shard.
-    mutating func set(shard: Int?, of sequence: Int) -> Int? {
-        guard isWaiting(sequence), slots[sequence & (slots.count - 1)]?.command?.shard == nil else { return nil }
-        slots[sequence & (slots.count - 1)]?.command?.shard = shard
-        return slots[sequence & (slots.count - 1)]?.command?.work
+    func set(shard: Int?, of sequence: Int) -> Int? {
+        guard let slot = waitingSlot(sequence), slot.command?.shard == nil else { return nil }
+        slot.command?.shard = shard
+        return slot.command?.work
     }
 
-    var waitingCommands: [CommandUnderway] { (head..<head + count).filter(isWaiting).compactMap { slots[$0 & (slots.count - 1)]?.command } }
+    var waitingCommands: [CommandUnderway] { (head..<head + count).compactMap { waitingSlot($0)?.command } }
 
     /// Removes the slot of this sequence if it is the oldest one. Its reply can then be written at once, and need not be kept.
-    mutating func popWaiting(_ sequence: Int) -> Slot? {
-        guard count > 0, sequence == head, let slot = slots[head & (slots.count - 1)], case .waiting = slot.answer else { return nil }
-        slots[head & (slots.count - 1)] = nil
-        head += 1
-        count -= 1
-        return slot
-    }
+    mutating func popWaiting(_ sequence: Int) -> Slot? { sequence == head && self[head]?.isWaiting == true ? popFirst() : nil }
 
     /// Removes and returns the oldest reply owed, if its answer has come.
     mutating func popAnswered() -> Slot? {
-        guard count > 0, let slot = slots[head & (slots.count - 1)] else { return nil }
-        if case .waiting = slot.answer { return nil }
-        slots[head & (slots.count - 1)] = nil
+        guard self[head]?.isWaiting == false, let slot = popFirst() else { return nil }
         heldBytes -= slot.answer.byteCount
-        head += 1
-        count -= 1
         return slot
+    }
+
+    private mutating func popFirst() -> Slot? {
+        defer {
+            head += 1
+            count -= 1
+        }
+        return slots[head & (slots.count - 1)].take()
     }
 
     private mutating func grow() {
@@ -114,7 +118,6 @@ struct ReplyRing {
         }
         slots = larger
     }
-
 }
 
 extension ReplyRing.Answer {

@@ -70,7 +70,8 @@ final class ArrivingShard: CommandExecutor {
         }
     }
 
-    func answerAtOnce(_ command: Command) -> Outcome? { route.isDirect ? own().answerAtOnce(command) : nil }
+    func leasedTable() -> LeasedTable? { route.isDirect ? own().leasedTable() : nil }
+    func answerAtOnce(_ procedure: Procedure) -> Outcome? { route.isDirect ? own().answerAtOnce(procedure) : nil }
 
     func reportChanges(_ isWanted: Bool) { own().reportChanges(isWanted) }
 

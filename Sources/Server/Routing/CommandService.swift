@@ -11,8 +11,10 @@ package protocol CommandService: AnyObject {
         -> Int?
     /// Takes neighbouring reads, or neighbouring writes, of one pipeline. None overtakes an earlier one in a shard that both use.
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
-    /// What `CommandExecutor.answerAtOnce` gives for the command's shard, and that shard's ordinal.
-    func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)?
+    /// Checks the lease of the key's shard, unless `checked` is of that shard already. It becomes nil if no shard owns the key.
+    func checkLease(of key: Key, _ checked: inout CheckedLease?)
+    /// What `CommandExecutor.answerAtOnce` gives for the procedure's shard, and that shard's ordinal.
+    func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     func placement(of keys: [Key]) -> KeyPlacement
@@ -35,7 +37,8 @@ package protocol CommandService: AnyObject {
 }
 
 extension CommandService {
-    package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? { nil }
+    package func checkLease(of key: Key, _ checked: inout CheckedLease?) {}
+    package func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
     package var waits: [Wait] { [] }
 

@@ -120,7 +120,6 @@ private final class RemovedShard: CommandExecutor {
         }
     }
 
-    func answerAtOnce(_ command: Command) -> Outcome? { nil }
     func reportChanges(_ isWanted: Bool) {}
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
         completion(.error("the shard has been removed"))

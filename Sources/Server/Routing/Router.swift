@@ -38,6 +38,7 @@ package protocol NodeDescriber: AnyObject {
 /// otherwise (MSET). Confined to one thread, which is that of its executors.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
+    private var owners: KeyOwners
     private let routes: KeyRoutes
     /// The group of the cluster's map. It owns no keys, so only operators reach it.
     package var map: (any CommandExecutor)?
@@ -57,6 +58,7 @@ package final class Router: CommandService {
         clock: RouterClock = RouterClock(now: { .zero }, later: { $1() })
     ) {
         self.cluster = cluster
+        owners = cluster.keyOwners
         self.describer = describer
         self.random = random
         self.clock = clock
@@ -72,6 +74,7 @@ package final class Router: CommandService {
             for shard in next.removedShards { routes.shards[shard.id]?.reportChanges(false) }
         }
         cluster = next
+        owners = next.keyOwners
         routes.use(next, executors: executors, timeMax: handOverMax)
         replicasOfEachWrite = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
@@ -80,7 +83,7 @@ package final class Router: CommandService {
     private var lanes: [any CommandExecutor] { routes.lanes }
 
     private func lane(of key: Key, isLocal: Bool = false) -> Int? {
-        cluster.ordinal(owning: key).map { routes.lane(of: key, ordinal: $0, isLocal: isLocal) }
+        owners.ordinal(of: key).map { routes.lane(of: key, ordinal: $0, isLocal: isLocal) }
     }
 
     /// From now on commands may have keys in several shards.
@@ -165,15 +168,17 @@ package final class Router: CommandService {
 
     package func hasTable(for key: [UInt8]) -> Bool { lane(of: key).map { lanes[$0].hasTable } ?? false }
 
-    package func answerAtOnce(_ command: Command) -> (outcome: Outcome, shard: Int)? {
-        let key: Key? =
-            switch command.keys {
-            case .one(let key): key
-            case .several(let keys): keys.count == 1 || placement(of: keys) == .oneShard ? keys.first : nil
-            case .none: nil
-            }
-        guard let key, let ordinal = cluster.ordinal(owning: key) else { return nil }
-        return lanes[routes.lane(of: key, ordinal: ordinal)].answerAtOnce(command).map { ($0, ordinal) }
+    package func checkLease(of key: Key, _ checked: inout CheckedLease?) {
+        guard let ordinal = owners.ordinal(of: key) else { return checked = nil }
+        let lane: Int = routes.lane(of: key, ordinal: ordinal)
+        if checked?.lane != lane { checked = CheckedLease(lane: lane, shard: ordinal, table: lanes[lane].leasedTable()) }
+    }
+
+    package func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? {
+        guard let key = procedure.keys.first, procedure.keys.count == 1 || placement(of: procedure.keys) == .oneShard,
+            let ordinal = owners.ordinal(of: key)
+        else { return nil }
+        return lanes[routes.lane(of: key, ordinal: ordinal)].answerAtOnce(procedure).map { ($0, ordinal) }
     }
 
     /// Commands from now on go to this executor. The earlier one still answers those that it has.
@@ -206,7 +211,7 @@ package final class Router: CommandService {
     {
         switch command.keys {
         case .one(let key):
-            guard let ordinal = cluster.ordinal(owning: key) else {
+            guard let ordinal = owners.ordinal(of: key) else {
                 completion(.failed(noShard(key)))
                 return nil
             }

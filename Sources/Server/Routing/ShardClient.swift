@@ -384,7 +384,7 @@ final class ShardClient {
 
     /// The next moment at which `tick` has something to do.
     var deadline: Instant {
-        var deadline = min(retryAt ?? .distantFuture, firstExpiry, deferred.deadline, queries.deadline)
+        var deadline = min(min(retryAt ?? .distantFuture, firstExpiry), min(deferred.deadline, queries.deadline))
         // Includes only what `tick` acts on: a deadline that stays in the past would wake the event loop endlessly.
         if retryAt == nil { deadline = min(deadline, overdueAt) }
         return min(deadline, keepAliveAt)
@@ -394,7 +394,7 @@ final class ShardClient {
     private var overdueAt: Instant {
         guard leader != nil else { return .distantFuture }
         let query: Instant? = queries.oldestSentAt.map { $0 + resendDelay }
-        return min(overdueAt(writes.base), overdueAt(run.firstActive), query ?? .distantFuture)
+        return min(min(overdueAt(writes.base), overdueAt(run.firstActive)), query ?? .distantFuture)
     }
 
     /// A second copy of a long write would only slow the first one down.

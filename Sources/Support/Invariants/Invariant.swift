@@ -1,13 +1,13 @@
 /// Ends the process when a property that safety rests on does not hold, in release builds too. Continuing would risk a wrong answer,
 /// and recovery from disk does not.
 @inline(__always)
-package func invariant(
+@inlinable package func invariant(
     _ holds: @autoclosure () -> Bool, _ property: @autoclosure () -> String, file: StaticString = #fileID, line: UInt = #line
 ) {
     if !holds() { violated(property(), file: file, line: line) }
 }
 
 @inline(never)
-package func violated(_ property: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
+@usableFromInline package func violated(_ property: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
     fatalError("invariant violated: \(property)", file: file, line: line)
 }

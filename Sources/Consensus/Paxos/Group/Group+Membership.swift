@@ -157,7 +157,7 @@ extension Group {
 
     /// When a learner without leader contact asks whether it is still a member. A voter finds out by asking for votes.
     var membershipCheckDueAt: Instant {
-        guard leadership == nil, !isVoter, chosen.isMember(identity.life) else { return .distantFuture }
+        guard leads == nil, !isVoter, chosen.isMember(identity.life) else { return .distantFuture }
         return election.contactAt + settings.peerTimeout
     }
 

@@ -16,7 +16,7 @@ extension Group {
     /// The ballot under which this replica leads. Nil if it does not.
     package var leads: Ballot? { leadership?.ballot }
     /// The leader as far as this replica knows.
-    package var leader: NodeID? { leadership != nil ? identity.node : election.leader }
+    package var leader: NodeID? { leads != nil ? identity.node : election.leader }
     /// Whether this leader has proposed something that is not known to be chosen.
     package var hasOpenProposals: Bool { leadership.map { chosenUpTo < $0.last } ?? false }
     /// Whether a chosen configuration does not govern all open slots yet.
@@ -78,6 +78,14 @@ extension Group {
         } ?? []
     }
 
+    /// The followers that have answered this leader since that moment.
+    package func followers(heardSince moment: Instant) -> [NodeID] {
+        leadership?.followers.compactMap { follower in follower.repliedAt.flatMap { $0 >= moment ? follower.node : nil } } ?? []
+    }
+
+    /// What a quorum needs besides the leader. `Int.max` before the bootstrap.
+    package var otherVotesNeeded: Int { configuration.map { $0.quorum - 1 } ?? .max }
+
     // MARK: Reads
 
     /// The latest moment on this leader's clock after which a quorum still followed it: the quorum-th newest `sentAt` echoed. Nil if this
@@ -88,9 +96,10 @@ extension Group {
         for open in chosen.open {
             let others = open.configuration.quorum - (open.configuration.isVoter(identity.life) ? 1 : 0)
             guard others > 0 else { continue }
-            let echoes = leadership.followers.compactMap { open.configuration.isVoter($0.life) ? $0.echoed : nil }.sorted(by: >)
-            guard echoes.count >= others else { return nil }
-            confirmed = min(confirmed, echoes[others - 1])
+            // Each step of a leader asks for this, and sorting would allocate.
+            let echoes = leadership.followers.lazy.compactMap { open.configuration.isVoter($0.life) ? $0.echoed : nil }
+            guard let echo = echoes.filter({ echo in echoes.count { $0 >= echo } >= others }).max() else { return nil }
+            confirmed = min(confirmed, echo)
         }
         return confirmed
     }

@@ -117,7 +117,7 @@ package struct Group: Hashable, Sendable {
         // Any message may reveal that this replica is an older copy.
         if !isBootstrapped { wake() }
         // Only a leader that is awake notices that its ledger stalls.
-        if leadership != nil, output.write != nil { wake() }
+        if leads != nil, case .some = output.write { wake() }
         handOut(now, &output)
         requestSnapshot(now, &output)
         output.status = status

@@ -43,7 +43,7 @@ package struct GroupStatus: Hashable, Sendable {
 /// What a group's last step says about reads.
 package struct ReadStatus: Hashable, Sendable {
     /// No other leader can have been elected before this moment. Nil if this replica holds no lease.
-    let leaseEnd: Instant?
+    package let leaseEnd: Instant?
     /// Whether this replica leads, and its table holds everything that is chosen.
     let isCurrentLeader: Bool
     /// The table holds everything acknowledged before this moment.

@@ -12,6 +12,8 @@ final class Procedures {
     /// About 50 µs. The event loop serves nobody else meanwhile.
     private static let stepsAtOnceMax: Int = 5000
     private static let readersMax: Int = 1024
+    /// A run's time counts as steps, so a busy machine makes any script slow now and then. Each quick run makes up for a slow one.
+    private static let slowRunsMax: Int = 8
     private static let conflictsMax: Int = 8192
     /// If the quorum is far away, the first effects should be on their way while the next procedures run.
     private static let farJobCountMax: Int = 8
@@ -37,8 +39,8 @@ final class Procedures {
     /// A node ignores an answer without an entry once it has sent the procedure again.
     private var retriedUpTo: [SessionID: UInt64] = [:]
 
-    /// The scripts and functions that were reads when they ran last.
-    private var readers: Set<Bytes> = []
+    /// The scripts and functions that were reads when they ran last, each with the number of slow runs that it may still have on the event loop.
+    private var readers: [Bytes: Int] = [:]
 
     init(port: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
         self.port = port
@@ -79,16 +81,22 @@ final class Procedures {
     /// Runs a procedure of this node on the event loop, if it will probably be a short read. Nil if it is none; nothing has happened then.
     /// It has no session, and no retry.
     func answerAtOnce(_ procedure: Procedure) -> Outcome? {
-        guard let name = procedure.name, readers.contains(name), let quick = port.quick, let time = replica.timeForReadAtOnce, time.time > 0
+        guard let name = procedure.name, let slowRuns = readers[name], let quick = port.quick, let point = replica.leasedTable?.point,
+            point.time.time > 0
         else { return nil }
-        return table.readAtOnce(at: time) { applied, machine in
-            let now: UInt64 = max(machine.clockOffset.shardTime(of: time.time), applied.time)
+        return table.readAtOnce(at: point) { applied, machine in
+            let now: UInt64 = max(machine.clockOffset.shardTime(of: point.time.time), applied.time)
             let rows = QuickRows(over: applied, machine, at: now, stepsMax: min(stepsMax, Self.stepsAtOnceMax))
-            guard let result = quick.run(procedure, rows: rows), rows.failure == nil, !result.isStopped, result.effects.isReadOnly,
-                !rows.usesExpiry
-            else {
+            let result: ProcedureResult? = quick.run(procedure, rows: rows)
+            if rows.isOverBudget {
+                readers[name] = slowRuns > 0 ? slowRuns - 1 : nil
+            } else if slowRuns < Self.slowRunsMax, rows.failure == nil {
+                readers[name] = slowRuns + 1
+            }
+            guard let result, rows.failure == nil, !result.isStopped, result.effects.isReadOnly, !rows.usesExpiry else {
                 // A cache miss says nothing about the next call.
-                if rows.failure == nil || rows.failure is NeedsOwnThread || rows.failure is KeysLocked { readers.remove(name) }
+                let isNoRead: Bool = rows.failure is NeedsOwnThread ? !rows.isOverBudget : rows.failure == nil || rows.failure is KeysLocked
+                if isNoRead { readers[name] = nil }
                 return nil
             }
             return .value(result.effects.reply)
@@ -212,8 +220,8 @@ final class Procedures {
         replica.proposals.unlogged.add(reply, of: call)
         replica.sessions.answeredWithoutEntry(call.id)
         unloggedUpTo[call.id.session] = max(call.id.sequence, unloggedUpTo[call.id.session] ?? 0)
-        if readers.count >= Self.readersMax { readers = [] }
-        if let name = call.procedure.name { readers.insert(name) }
+        if readers.count >= Self.readersMax { readers = [:] }
+        if let name = call.procedure.name, readers[name] == nil { readers[name] = 0 }
         replica.onAnswer(.unlogged(call, reply))
         return true
     }

@@ -39,6 +39,11 @@ package final class QuickRows {
     /// A step is about one instruction of Lua.
     package func charge(_ steps: Int) throws { try noting { try tail.table.charge(steps) } }
 
+    /// For the last steps of a read that has come to its end. To run it again would cost more than to keep its result.
+    package func chargeFinished(_ steps: Int) { try? tail.table.charge(steps) }
+
+    var isOverBudget: Bool { tail.table.stepsLeft < 0 }
+
     /// The row may have expired at `time`.
     package func row(of key: Key) throws -> FoundRow? {
         try noting {

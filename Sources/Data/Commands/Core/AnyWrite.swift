@@ -30,14 +30,14 @@ package enum AnyWrite: Sendable {
 
     /// Writes what follows the kind and the first key of an entry.
     package func writeRest(to writer: inout ByteWriter) {
-        if case .set(let set) = self { return set.writeOperands(to: &writer, withFirstKey: false) }
+        if case .set(let set) = self { return set.writeRest(to: &writer) }
         let operation = operation
         if operation.code.isCollection { writer.write(operation.code.number) }
         operation.writeOperands(to: &writer, withFirstKey: false)
     }
 
     package func decoded(from reader: inout ByteReader, firstKey: Key) throws(CodingError) -> AnyWrite {
-        if case .set(let set) = self { return .set(try set.decoded(from: &reader, firstKey: firstKey)) }
+        if case .set(let set) = self { return .set(try set.decodedRest(from: &reader, key: firstKey)) }
         return .other(try operation.decoded(from: &reader, firstKey: firstKey))
     }
 

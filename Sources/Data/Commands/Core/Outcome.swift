@@ -39,12 +39,12 @@ struct BoundedAnswer {
     /// What a value counts. The longest one leaves room for its field or its ID, so that it can be read at all.
     static func byteCount(of valueBytes: Int) -> Int { min(valueBytes, Outcome.bytesMax - Outcome.excessBytes) + 16 }
 
-    mutating func append(_ value: [UInt8]) { append(optional: value) }
+    @inline(__always) mutating func append(_ value: consuming [UInt8]) { append(optional: consume value) }
 
-    mutating func append(optional value: [UInt8]?) {
+    @inline(__always) mutating func append(optional value: consuming [UInt8]?) {
         byteCount += Self.byteCount(of: value?.count ?? 0)
         isTooLong = byteCount > Outcome.bytesMax
-        values.append(value)
+        values.append(consume value)
     }
 
     var outcome: Outcome { isTooLong ? .failed(.answersTooLarge) : .values(values) }

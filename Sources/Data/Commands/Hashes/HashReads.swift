@@ -8,7 +8,7 @@ struct HashAll: ReadOperation {
     var withValues: Bool = true
 
     static let commands: [DataCommand] = [
-        command("hgetall", .values { .map($0.map(Reply.string)) }, "Returns all fields and values."),
+        command("hgetall", .values { .stringMap($0) }, "Returns all fields and values."),
         command("hkeys", withValues: false, .values, "Returns all fields."),
         command("hvals", withFields: false, .values, "Returns all values."),
     ]

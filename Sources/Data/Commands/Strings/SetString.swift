@@ -35,6 +35,7 @@ package struct SetString: WriteOperation {
     ) {
         self.key = key
         self.value = value
+        if case .always = condition, !returnsPrevious, timeToLive == nil { return }
         options = Options(condition: condition, returnsPrevious: returnsPrevious, timeToLive: timeToLive)
     }
 
@@ -119,6 +120,24 @@ package struct SetString: WriteOperation {
     package var briefKey: Key? { key }
     /// `byteCount` without a coder, since each command is measured three times. Nil if it has options.
     var plainByteCount: Int? { box == nil ? key.count + value.count + 11 : nil }
+
+    /// `writeOperands` without the key. A plain `SET` has only empty flags and its value, and is spared the coder.
+    func writeRest(to writer: inout ByteWriter) {
+        guard box == nil else { return writeOperands(to: &writer, withFirstKey: false) }
+        writer.write(UInt8(0))
+        writer.write(counted: value)
+    }
+
+    /// The reverse of `writeRest`, for one of the `variants`.
+    func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> SetString {
+        var plain: ByteReader = reader
+        guard box == nil, try plain.read(UInt8.self) == 0 else { return try decoded(from: &reader, firstKey: key) }
+        var set: SetString = self
+        set.key = key
+        set.value = try plain.readCounted()
+        reader = plain
+        return set
+    }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         var options = options

@@ -8,6 +8,8 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     private let file: Mutex<File?>
     /// Set while the file is closed only until its next use.
     private let opening = Mutex<Opening?>(nil)
+    /// Callers of `ifAvailable` take turns, so that none finds the file in use only because of another one.
+    private let briefUse: Mutex<Void> = Mutex(())
     private let closing = Atomic(false)
     /// After the first failure nothing is done or answered any more. A sync that succeeds after one that failed proves nothing.
     private let hasFailed = Atomic(false)
@@ -43,10 +45,10 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         }
     }
 
-    /// Never waits, and opens nothing. Nil also when the file is in use, is closed or has failed.
+    /// For brief work. It waits only for other such work, and opens nothing. Nil also when the file is in use, is closed or has failed.
     func ifAvailable<Result: Sendable>(_ body: (inout File) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
-        return file.withLockIfAvailable { file -> Result? in file == nil ? nil : body(&file!) } ?? nil
+        return briefUse.withLock { _ in file.withLockIfAvailable { file -> Result? in file == nil ? nil : body(&file!) } ?? nil }
     }
 
     /// Nil when the file is closed or has failed.

@@ -187,12 +187,12 @@ struct AppliedTable: ~Copyable {
     func isBrief(_ entries: [SlottedEntry]) -> Bool { !isWaiting && backlog.isEmpty && entries.allSatisfy { isBrief($0.entry) } }
 
     /// What `answers` would give. Nil if other work has to come first, or if the read is not brief (`BriefRows`).
-    mutating func briefAnswer(_ query: Query, at time: ReadTime) -> Outcome? {
-        guard !isWaiting, backlog.isEmpty, !machine.deferred.lock(query) else { return nil }
-        let time: ReadTime = inShardTime(time)
+    mutating func briefAnswer(_ query: Query, at point: ReadPoint) -> Outcome? {
+        guard hasReached(point), !machine.deferred.lock(query) else { return nil }
+        let time: ReadTime = inShardTime(point.time)
         if case .get(let key) = query {
             guard machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
-            // The value is not copied, so its length does not count.
+            // A long value is not copied, so its length does not count.
             guard let row = rows.settledRow(of: key, until: time.time) else { return nil }
             return row?.kind == nil ? .value(row?.value) : .failed(.wrongKind)
         }
@@ -200,9 +200,18 @@ struct AppliedTable: ~Copyable {
         return Self.briefAnswer(query, at: time.time, machine, &rows)
     }
 
-    mutating func briefly(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
-        guard !isWaiting, backlog.isEmpty else { return nil }
-        let time: ReadTime = inShardTime(time)
+    mutating func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        guard hasReached(point), machine.deferred.isIdle || !machine.deferred.lock(.get(key: key)), machine.transfers.serves(key) else {
+            return false
+        }
+        return rows.lendString(of: key, until: inShardTime(point.time).time, to: body)
+    }
+
+    private func hasReached(_ point: ReadPoint) -> Bool { state.appliedUpTo >= point.slot && !isWaiting && backlog.isEmpty }
+
+    mutating func briefly(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        guard hasReached(point) else { return nil }
+        let time: ReadTime = inShardTime(point.time)
         return rows.briefly(at: time.time) { [machine] in read($0, machine) } ?? nil
     }
 

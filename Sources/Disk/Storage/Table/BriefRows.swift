@@ -86,6 +86,20 @@ extension OverlaidRows {
     /// The compiler copies a pointer's value for a call that does not mutate it.
     @inline(never) fileprivate mutating func lend<Value>(_ body: (inout OverlaidRows) -> Value) -> Value { body(&self) }
 
+    /// `BriefTable.lendString`, for a string that does not expire by `time`. It is mutating so that the caller does not copy the rows.
+    mutating func lendString(of key: Key, until time: UInt64, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        guard let cached = cache[HashedKey(key)] else { return false }
+        guard cached.header.hasRow else {
+            body(nil)
+            return true
+        }
+        guard cached.header.kind == nil, !cached.hasLongValue, !isDue(cached.header.expiresAt, at: max(time, memory.time)),
+            !memory.flushed.contains(cached.header.id, of: key)
+        else { return false }
+        cached.withShortValue(body)
+        return true
+    }
+
     /// Nil if memory knows nothing of the key, or if the key or one of its fields may expire after the log's time and by `time`. `.some(nil)` if
     /// the key does not exist.
     func settledRow(of key: Key, until time: UInt64) -> HeldRow?? {

@@ -37,7 +37,8 @@ final class CacheShare: Sendable {
 
     /// Returns true if reviews have to begin.
     func noteUse() -> Bool {
-        isUsed.store(true, ordering: .relaxed)
+        // A store for each read would move the cache line between the cores of all event loops.
+        if !isUsed.load(ordering: .relaxed) { isUsed.store(true, ordering: .relaxed) }
         return !isReviewed.load(ordering: .relaxed) && !isReviewed.exchange(true, ordering: .relaxed)
     }
 

@@ -7,7 +7,7 @@ final class ElementCache {
     private var byCollection: [UInt64: CachedElements] = [:]
     private var clock: [CachedElements] = []
     private var hand: Int = 0
-    private var byteCount: Int = 0
+    private(set) var byteCount: Int = 0
     private var bytesMax: Int
 
     /// A longer page belongs to a long scan, whose pages grow.

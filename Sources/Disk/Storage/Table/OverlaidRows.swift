@@ -23,7 +23,7 @@ struct OverlaidRows: Rows {
         /// All rows were removed not long ago. Everything written since is in memory, and the file may still have what was there before.
         fileprivate(set) var hidesFile = false
         fileprivate(set) var time: UInt64
-        fileprivate var flushed: FlushedRows
+        fileprivate(set) var flushed: FlushedRows
         var ends = ElementEnds()
         fileprivate var made: MadeKeys
         /// Nil until the leader first asks which rows expire.
@@ -43,8 +43,10 @@ struct OverlaidRows: Rows {
 
     var memory: Memory
     let stored: StoredRows
-    private let cache: RowCache
+    let cache: RowCache
     let elementCache: ElementCache
+    /// For `elementCache` and the written batches together.
+    private var elementBytesMax: Int
     /// Set while queries and jobs read. Only they fill `elementCache`: the elements that a write reads are mostly those that it replaces.
     var isAnswering: Bool = false
     let effort: TableEffort = TableEffort()
@@ -56,6 +58,7 @@ struct OverlaidRows: Rows {
     init(_ memory: Memory, over stored: StoredRows, cachedBytesMax: Int) {
         cache = RowCache(bytesMax: cachedBytesMax)
         elementCache = ElementCache(bytesMax: cachedBytesMax)
+        elementBytesMax = cachedBytesMax
         self.memory = memory
         self.stored = stored
         fitElementCache()
@@ -63,16 +66,23 @@ struct OverlaidRows: Rows {
 
     func unmap() throws(SQLiteError) { try stored.unmap() }
 
-    func fitCaches(byteCount: Int) throws(SQLiteError) {
-        cache.fit(bytesMax: byteCount)
+    /// Rows and elements are each entitled to `byteCount`. What one of them leaves unused goes to the other, except for some room to grow.
+    mutating func fitCaches(byteCount: Int) throws(SQLiteError) {
+        let rowsWant: Int = cache.byteCount + byteCount / 4
+        let elementsWant: Int = elementCache.byteCount + writtenBatchBytes + byteCount / 4
+        let rows: Int = min(rowsWant, max(byteCount, 2 * byteCount - elementsWant))
+        let elements: Int = min(elementsWant, max(byteCount, 2 * byteCount - rowsWant))
+        let spare: Int = (2 * byteCount - rows - elements) / 2
+        cache.fit(bytesMax: rows + spare)
+        elementBytesMax = elements + spare
         fitElementCache()
         try stored.fitCache(byteCount: byteCount)
     }
 
+    private var writtenBatchBytes: Int { memory.batches.dropFirst().reduce(0) { $0 + $1.valueBytes } }
+
     /// Elements that were read get what the written batches leave of the share for elements.
-    private func fitElementCache() {
-        elementCache.fit(bytesMax: max(memory.batches.dropFirst().reduce(cache.bytesMax) { $0 - $1.valueBytes }, 0))
-    }
+    private func fitElementCache() { elementCache.fit(bytesMax: max(elementBytesMax - writtenBatchBytes, 0)) }
 
     var count: UInt64 { memory.count }
     var others: OtherDatabases { memory.others }
@@ -136,7 +146,7 @@ struct OverlaidRows: Rows {
         let kept = memory.batches.prefix {
             byteCount += $0.valueBytes
             // At least half of the share is left for `elementCache`.
-            return byteCount <= min(cache.bytesMax, batch.valueBytes + cache.bytesMax / 2)
+            return byteCount <= min(elementBytesMax, batch.valueBytes + elementBytesMax / 2)
         }
         memory.batches = Array(memory.batches.prefix(min(max(kept.count, 1), Self.batchesMax)))
         fitElementCache()
@@ -158,7 +168,7 @@ struct OverlaidRows: Rows {
 
     /// Nil if memory knows nothing of the key, and `.some(nil)` if it knows that the key does not exist.
     func held(_ key: HashedKey) -> HeldRow?? {
-        if let row = cache.row(of: key) { return .some(row) }
+        if let cached = cache[key] { return .some(cached.row) }
         return (memory.changes[key] ?? batched(key)).map(\.row)
     }
 
@@ -167,7 +177,7 @@ struct OverlaidRows: Rows {
     /// Whether memory has the key's string, or knows that the key does not exist.
     func holdsString(of key: [UInt8]) -> Bool {
         let key = HashedKey(key)
-        return cache.hasStringOrNothing(at: key) ?? held(key).map { $0?.kind == nil } ?? false
+        return cache[key].map { $0.header.kind == nil } ?? held(key).map { $0?.kind == nil } ?? false
     }
 
     /// Nil if the key has expired, has been flushed, or has no row.
@@ -233,9 +243,12 @@ struct OverlaidRows: Rows {
 
     func state(of key: [UInt8]) throws -> KeyState? {
         let key = HashedKey(key)
-        if let row = held(key) { return existing(row, of: key.bytes)?.state }
-        try effort.read(Work.lookUp)
-        guard let row = try storedRow(of: key), !isGone(row, of: key.bytes) else { return nil }
+        var known: StoredRow?? = cache[key].map(\.storedRow) ?? held(key).map { $0.map(StoredRow.init) }
+        if known == nil {
+            try effort.read(Work.lookUp)
+            known = .some(try storedRow(of: key))
+        }
+        guard case let row?? = known, !isGone(row, of: key.bytes) else { return nil }
         return KeyState(modifiedSlot: row.modifiedSlot, expiresAt: row.keyExpiresAt, kind: row.kind)
     }
 
@@ -334,7 +347,10 @@ struct OverlaidRows: Rows {
     /// The key's current row, and the id of its row in the file once everything before the current changes is written there.
     func currentRow(_ key: HashedKey) throws(SQLiteError) -> (row: StoredRow?, writtenID: UInt64?) {
         if let change = memory.changes[key] { return (change.row.map(StoredRow.init), change.writtenID) }
-        if let row = cache.row(of: key) { return (row.map(StoredRow.init), row?.id) }
+        if let cached = cache[key] {
+            let row: StoredRow? = cached.storedRow
+            return (row, row?.id)
+        }
         if let change = batched(key) { return (change.row.map(StoredRow.init), change.row?.id) }
         if memory.hidesFile { return (nil, nil) }
         let row = try stored.opened().row(of: key.bytes)

@@ -1,70 +1,67 @@
-/// The current rows of the keys that were used lately. The cache is write-through, so a cache hit needs no other look-up.
+/// The current rows of the keys that were used lately. The cache is write-through, so a cache hit needs no other look-up. A hit reads one bucket
+/// and one allocation: waiting for memory is the largest part of a pipelined read.
 ///
 /// It evicts by the clock algorithm: a hand sweeps the keys, and drops those that were not used since its last pass.
 final class RowCache {
-    private struct Entry {
-        /// Nil if the key does not exist.
-        var row: HeldRow?
-        var isUsed = false
-    }
+    /// An odd step reaches every bucket. With a step of 1, the buckets ahead of the hand would fill up, and look-ups there would get long.
+    private static let handStep: Int = 0x9E37_79B1
 
-    private var entries = KeyMap<Entry>()
-    private var hand = 0
-    private var byteCount = 0
-    private(set) var bytesMax: Int
-
-    /// What the map and the allocator take for each key.
-    private static let entryBytes = 192
+    private var rows: KeyIndex<CachedRow> = KeyIndex()
+    private var hand: Int = 0
+    private(set) var byteCount: Int = 0
+    private var bytesMax: Int
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// Nil for a cache miss, and `.some(nil)` if it is known not to exist.
-    func row(of key: HashedKey) -> HeldRow?? {
-        guard let index = entries.index(of: key) else { return nil }
-        entries.values[index].isUsed = true
-        return .some(entries.values[index].row)
+    /// Nil for a cache miss. The result is current until the next `put`.
+    subscript(key: HashedKey) -> CachedRow? {
+        guard let cached = find(key)?.item else { return nil }
+        if !cached.header.isUsed { cached.header.isUsed = true }
+        return cached
     }
 
-    /// Nil for a cache miss. It does not copy the row.
-    func hasStringOrNothing(at key: HashedKey) -> Bool? { entries.index(of: key).map { entries.values[$0].row?.kind == nil } }
-
     func put(_ row: HeldRow?, at key: HashedKey) {
+        let found: (bucket: Int, item: CachedRow)? = find(key)
         // One long value must not evict all others.
-        guard row?.value.count ?? 0 <= max(bytesMax / 4, 1 << 20) else { return entries.index(of: key).map(remove(at:)) ?? () }
-        byteCount += row?.value.count ?? 0
-        if let index = entries.index(of: key) {
-            byteCount -= entries.values[index].row?.value.count ?? 0
-            entries.values[index].row = row
+        guard row?.value.count ?? 0 <= max(bytesMax / 4, 1 << 20) else { return found.map { remove($1, at: $0) } ?? () }
+        var cached: CachedRow
+        if let (bucket, earlier) = found {
+            byteCount -= earlier.byteCount
+            cached = earlier
+            if !earlier.replace(with: row) {
+                cached = CachedRow.make(row, at: key)
+                cached.header.isUsed = earlier.header.isUsed
+                rows.replace(at: bucket, with: cached)
+            }
         } else {
-            _ = entries.update(Entry(row: row), for: key)
-            byteCount += Self.entryBytes + key.bytes.count
+            cached = CachedRow.make(row, at: key)
+            rows.insert(cached, hash: key.hash)
         }
+        byteCount += cached.byteCount
         while byteCount > bytesMax { moveHand() }
     }
 
     func fit(bytesMax: Int) {
         self.bytesMax = bytesMax
-        // The map itself never shrinks.
+        // Dropping all rows is quicker than evicting nearly all.
         if byteCount / 16 > bytesMax { removeAll() }
         while byteCount > bytesMax { moveHand() }
     }
 
     func removeAll() {
-        entries = KeyMap()
+        rows = KeyIndex()
         byteCount = 0
     }
 
+    @inline(__always) private func find(_ key: HashedKey) -> (bucket: Int, item: CachedRow)? { rows.find(key.hash) { $0.has(key) } }
+
     private func moveHand() {
-        hand = (hand + 1) % entries.keys.count
-        if entries.values[hand].isUsed {
-            entries.values[hand].isUsed = false
-        } else {
-            remove(at: hand)
-        }
+        hand = (hand + Self.handStep) & (rows.bucketCount - 1)
+        if let cached = rows[hand], !exchange(&cached.header.isUsed, with: false) { remove(cached, at: hand) }
     }
 
-    private func remove(at index: Int) {
-        byteCount -= Self.entryBytes + entries.keys[index].count + (entries.values[index].row?.value.count ?? 0)
-        entries.remove(at: index)
+    private func remove(_ cached: CachedRow, at bucket: Int) {
+        byteCount -= cached.byteCount
+        rows.remove(at: bucket)
     }
 }

@@ -89,14 +89,18 @@ package final class TableStore: TablePort, Sendable {
 
     package func dropLongReads(through number: UInt64) { viewReader.drop(through: number) }
 
-    package func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { atOnce { $0.briefAnswer(query, at: time) } }
+    package func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { atOnce { $0.briefAnswer(query, at: point) } }
 
-    package func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
-        atOnce { $0.briefly(at: time, read) }
+    package func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        atOnce { $0.lendString(of: key, at: point, to: body) ? true : nil } ?? false
     }
 
-    private func atOnce(_ read: (inout AppliedTable) -> Outcome?) -> Outcome? {
-        var answer: Outcome?
+    package func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        atOnce { $0.briefly(at: point, read) }
+    }
+
+    private func atOnce<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
+        var answer: Answer?
         let isAnswered = executor.readIfIdle {
             answer = table.ifAvailable(read)
             return answer != nil
@@ -120,7 +124,7 @@ package final class TableStore: TablePort, Sendable {
                 var answers: [Outcome] = []
                 answers.reserveCapacity(queries.count)
                 for query in queries {
-                    guard let answer = table.briefAnswer(query, at: time) else { return nil }
+                    guard let answer = table.briefAnswer(query, at: ReadPoint(time: time)) else { return nil }
                     answers.append(answer)
                 }
                 return answers

@@ -16,7 +16,7 @@ struct WaitingRequests {
         let mayLast: Bool =
             switch action {
             case .blocked, .subscription: true
-            default: gateway.options.pause != nil || gateway.options.awaitsUsers
+            default: gateway.holdsBackClients
             }
         nextArguments = mayLast ? CopiedArguments(arguments) : nil
     }

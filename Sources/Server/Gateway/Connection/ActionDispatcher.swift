@@ -67,7 +67,7 @@ struct ActionDispatcher {
     // MARK: - Reads and writes
 
     private func query(_ request: ServiceRequest, _ form: ReplyForm, orElse words: [Bytes]?, _ action: Action) {
-        if case .command(.query(let query)) = request, words == nil, client.tracking == nil, readWithoutWaiting(query, form) { return }
+        if case .command(.query(let query)) = request, words == nil, client.tracking == nil, joinWrites(query, form) { return }
         guard let sequence = begin(action, kind(ofRead: request), form) else { return }
         if client.tracking != nil { replies.ring.track(TrackedCommand(reading: request.keys, client, gateway), of: sequence) }
         let fallback: Procedure? = words.map { procedure(ProcedureRequest(words: $0, keys: request.keys)) }
@@ -78,14 +78,8 @@ struct ActionDispatcher {
         }
     }
 
-    /// Answers a read at once, or lets it join the writes in flight. Returns false if neither is possible. An answer at once would
-    /// overtake commands in flight.
-    private func readWithoutWaiting(_ query: Query, _ form: ReplyForm) -> Bool {
-        if handler.flow.underway == 0 {
-            guard let (outcome, shard) = gateway.service.answerAtOnce(.query(query)), handler.flow.begin(.query) else { return false }
-            handler.completed(reserveReply(.read, form, work: 0, shard: shard), .outcome(outcome), isQuery: true)
-            return true
-        }
+    /// Returns false if the read can't join the writes in flight.
+    private func joinWrites(_ query: Query, _ form: ReplyForm) -> Bool {
         guard order.logsRead(of: query.keys.all) else { return false }
         order.willJoinWrites()
         guard handler.flow.begin(.mutation) else { return false }
@@ -211,10 +205,10 @@ struct ActionDispatcher {
         return reserveReply(commandKind, form, work: handler.reader.current.work + scriptWork)
     }
 
-    private func reserveReply(_ kind: CommandKind, _ form: ReplyForm, work: Int, shard: Int? = nil) -> Int {
+    private func reserveReply(_ kind: CommandKind, _ form: ReplyForm, work: Int) -> Int {
         order.lastSequence = replies.ring.nextSequence
         let command: CommandUnderway = CommandUnderway(
-            startedAt: handler.reader.current.startedAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: shard, work: work,
+            startedAt: handler.reader.current.startedAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: nil, work: work,
             request: handler.reader.current.takeCopy())
         return replies.reserve(for: command, form, client.version)
     }

@@ -120,6 +120,12 @@ final class ReplyWriter {
         }
     }
 
+    /// The same for a string or null. Requires that no reply is owed.
+    func append(string: UnsafeRawBufferPointer?, _ version: ProtocolVersion) {
+        if let string { output.newest.writeBulk(string) } else { output.newest.write(.null, as: version) }
+        output.cut()
+    }
+
     /// Writes an encoded message ahead of the replies that are owed.
     func push(_ message: ByteBuffer) {
         output.newest.writeImmutableBuffer(message)

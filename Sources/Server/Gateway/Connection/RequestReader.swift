@@ -33,37 +33,38 @@ final class RequestReader {
     /// Drops the buffered input, and frees its memory.
     func discardInput() { input = ByteBuffer() }
 
-    /// Nil if the input holds no whole request, or the worker has begun to parse it.
-    func nextAction(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> Action? {
-        while input.readableBytes > 0 {
-            var progress: RequestScanner.Progress = .incomplete
-            var action: Action?
-            var failure: ProtocolError?
-            scanner.isRestricted = interpreter.client.user == nil
-            input.withUnsafeReadableBytes { bytes in
-                do throws(ProtocolError) {
-                    progress = try scanner.scan(bytes)
-                    guard case .request = progress else { return }
-                    let byteCount: Int = scanner.position
-                    if byteCount >= gateway.limits.longRequestBytes, beginParsing(for: interpreter.client, handler) {
-                        progress = .incomplete
-                        return
-                    }
-                    action = scanner.withArguments(in: bytes) { interpret($0, byteCount: byteCount, interpreter, handler) }
-                } catch {
-                    failure = error
+    enum Taken {
+        /// The input holds no whole request, or the worker has begun to parse it.
+        case nothing
+        case empty
+        /// A read whose reply is in the output.
+        case answered
+        case action(Action)
+    }
+
+    func takeRequest(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> Taken {
+        guard input.readableBytes > 0 else { return .nothing }
+        scanner.isRestricted = interpreter.client.user == nil
+        let taken: Taken = input.withUnsafeReadableBytes { bytes in
+            do throws(ProtocolError) {
+                switch try scanner.scan(bytes) {
+                case .incomplete: return .nothing
+                case .empty: return .empty
+                case .request: break
                 }
-            }
-            if let failure {
+            } catch {
                 gateway.counters.protocolErrors += 1
-                return .lastReply(.error("ERR Protocol error: \(failure.text)"))
+                return .action(.lastReply(.error("ERR Protocol error: \(error.text)")))
             }
-            if case .incomplete = progress { return nil }
-            input.moveReaderIndex(forwardBy: scanner.position)
-            scanner.reset()
-            if let action { return action }
+            let byteCount: Int = scanner.position
+            if byteCount >= gateway.limits.longRequestBytes, beginParsing(for: interpreter.client, handler) { return .nothing }
+            return scanner.withArguments(in: bytes) { interpret($0, byteCount: byteCount, interpreter, handler) }
         }
-        return nil
+        if case .nothing = taken { return taken }
+        // The request may have closed its connection.
+        input.moveReaderIndex(forwardBy: min(scanner.position, input.readableBytes))
+        scanner.reset()
+        return taken
     }
 
     /// Returns true if the worker parses the request. The request stays in the input, and is checked and counted only when it is taken.
@@ -78,20 +79,24 @@ final class RequestReader {
         return hasBegun
     }
 
-    private func interpret(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter, _ handler: ClientHandler) -> Action {
-        current.countWork(of: arguments, byteCount: byteCount, isInTransaction: interpreter.client.transaction != nil)
-        interpreter.client.lastRequestAt = current.startedAt
-        let action: Action = interpreter.interpret(arguments, parsed: parsed.take())
-        handler.waiting.keepArguments(arguments, of: action, gateway)
-        if gateway.hasMonitors, interpreter.client.lastCommand?.flags.contains(.admin) == false {
-            gateway.show(arguments, of: interpreter.client)
+    private func interpret(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter, _ handler: ClientHandler) -> Taken {
+        let client: ClientState = interpreter.client
+        current.countWork(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
+        client.lastRequestAt = current.startedAt
+        let reads: ImmediateReads = handler.reads
+        let action: Action? = interpreter.interpret(arguments, parsed: parsed.take(), reads: reads)
+        if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.show(arguments, of: client) }
+        guard let action else {
+            current.startedAt = gateway.clock.answeredAtOnce(arguments, since: current.startedAt, client, readOf: reads.shard)
+            return .answered
         }
-        if case .reply(.error(let text)) = action { gateway.clock.countError(text.utf8, command: interpreter.client.lastCommand?.ordinal) }
+        handler.waiting.keepArguments(arguments, of: action, gateway)
+        if case .reply(.error(let text)) = action { gateway.clock.countError(text.utf8, command: client.lastCommand?.ordinal) }
         if action.isAnswered {
-            current.startedAt = gateway.clock.answeredAtOnce(arguments, since: current.startedAt, interpreter.client)
+            current.startedAt = gateway.clock.answeredAtOnce(arguments, since: current.startedAt, client)
         } else if gateway.clock.slowLog.thresholdMicroseconds != nil {
             current.keepCopy(of: arguments, isOnlyRequest: handler.replies.ring.isEmpty)
         }
-        return action
+        return .action(action)
     }
 }

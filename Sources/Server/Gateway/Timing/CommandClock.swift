@@ -54,13 +54,16 @@ final class CommandClock {
         times.add(nanoseconds: nanoseconds, command.kind, shard: command.shard)
         totals.add(nanoseconds: nanoseconds, command: command.ordinal)
         // A blocked command has no work. Its client has asked for the wait, so that is no latency.
-        if slowLog.latencyMilliseconds > 0, command.work > 0, nanoseconds / 1_000_000 >= slowLog.latencyMilliseconds {
-            let second: Int64 = Int64(wallClockMicroseconds() / 1_000_000)
-            shared.latencyEvents.withLock { $0.add(second: second, milliseconds: nanoseconds / 1_000_000) }
-        }
+        if command.work > 0 { noteLatency(nanoseconds) }
         if slowLog.isSlow(nanoseconds: nanoseconds), let client, let request = command.request {
             note(request.arguments, nanoseconds, client)
         }
+    }
+
+    private func noteLatency(_ nanoseconds: Int64) {
+        guard slowLog.latencyMilliseconds > 0, nanoseconds / 1_000_000 >= slowLog.latencyMilliseconds else { return }
+        let second: Int64 = Int64(wallClockMicroseconds() / 1_000_000)
+        shared.latencyEvents.withLock { $0.add(second: second, milliseconds: nanoseconds / 1_000_000) }
     }
 
     func countError(_ text: some Swift.Collection<UInt8>, command: Int?) { totals.add(error: text, command: command) }
@@ -68,10 +71,11 @@ final class CommandClock {
     func failed(_ failure: ServiceFailure) { times.addFailure(failure) }
 
     /// The gateway has answered a request at once. Returns the time.
-    func answeredAtOnce(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState) -> NIODeadline {
+    func answeredAtOnce(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readOf shard: Int? = nil) -> NIODeadline {
         let now = eventLoop.now
         let nanoseconds = (now - start).nanoseconds
-        times.add(nanoseconds: nanoseconds, .other, shard: nil)
+        times.add(nanoseconds: nanoseconds, shard == nil ? .other : .read, shard: shard)
+        if shard != nil { noteLatency(nanoseconds) }
         if let command = client.lastCommand { totals.add(nanoseconds: nanoseconds, command: command.ordinal) }
         if slowLog.isSlow(nanoseconds: nanoseconds) { note(RequestCopies().copy(arguments).arguments, nanoseconds, client) }
         return now

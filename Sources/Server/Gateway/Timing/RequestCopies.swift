@@ -11,6 +11,8 @@ final class RequestCopies {
 
     /// For each argument its length, and then as much of it as is shown.
     private var bytes: [UInt8] = []
+    /// The rest of `bytes` is free.
+    private var count: Int = 0
 
     /// Where a request is. It keeps the buffer alive.
     struct Handle {
@@ -22,19 +24,27 @@ final class RequestCopies {
         var arguments: [[UInt8]] { copies.arguments(at: self) }
     }
 
-    var isFull: Bool { bytes.count > Self.bytesMax }
+    var isFull: Bool { count > Self.bytesMax }
 
     /// Only while no request is kept.
-    func forget() { bytes.removeAll(keepingCapacity: true) }
+    func forget() { count = 0 }
 
     func copy(_ arguments: Arguments) -> Handle {
-        let handle = Handle(copies: self, start: bytes.count, argumentCount: arguments.count)
-        for index in 0..<min(arguments.count, Self.argumentsMax) {
-            let argument = arguments[index]
-            withUnsafeBytes(of: UInt32(argument.count)) { bytes.append(contentsOf: $0) }
-            bytes.append(contentsOf: argument.prefix(Self.argumentBytesMax))
+        let start: Int = count
+        let shown: Range<Int> = 0..<min(arguments.count, Self.argumentsMax)
+        count = shown.reduce(start) { $0 + 4 + min(arguments[$1].count, Self.argumentBytesMax) }
+        if bytes.count < count { bytes += repeatElement(0, count: count - bytes.count) }
+        bytes.withUnsafeMutableBytes { buffer in
+            var position: Int = start
+            for index in shown {
+                let argument: UnsafeRawBufferPointer = arguments[index]
+                let beginning: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: argument.prefix(Self.argumentBytesMax))
+                buffer.storeBytes(of: UInt32(argument.count), toByteOffset: position, as: UInt32.self)
+                UnsafeMutableRawBufferPointer(rebasing: buffer[(position + 4)...]).copyMemory(from: beginning)
+                position += 4 + beginning.count
+            }
         }
-        return handle
+        return Handle(copies: self, start: start, argumentCount: arguments.count)
     }
 
     private func arguments(at handle: Handle) -> [[UInt8]] {

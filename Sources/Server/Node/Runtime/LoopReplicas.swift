@@ -16,6 +16,7 @@ final class LoopReplicas {
     private let network: any NetworkPort
     private let eventLoop: any EventLoop
     private let alarm: LoopAlarm
+    private let round: LoopRound
     private let elections: ElectionLimiter
     /// A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
@@ -33,6 +34,7 @@ final class LoopReplicas {
         elections = ElectionLimiter(candidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
         eventLoop = shards.loop.eventLoop
         alarm = LoopAlarm(eventLoop: eventLoop)
+        round = LoopRound(eventLoop: eventLoop)
         identifyingShard = parts.groups.cluster.history.identifyingShard
         let now: Instant = BootClock.now
         elections.started(within: now - parts.storage.lockedAt, at: now)
@@ -55,7 +57,7 @@ final class LoopReplicas {
 
     private func makeHeartbeats(_ transport: PeerTransport) -> NodeHeartbeats {
         NodeHeartbeats(
-            parts.leases, timing: LoopTiming(eventLoop: eventLoop, alarm: alarm),
+            parts.leases, timing: LoopTiming(round: round, alarm: alarm),
             send: { [unowned transport] in transport.send($0, to: $1) },
             wake: { [unowned shards] ordinal in
                 shards.on(shards.owners[ordinal]) { owner in owner.perform(ordinal) { $0.endQuiescence() } }
@@ -78,13 +80,14 @@ extension LoopReplicas: HostPort {
 
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer? {
         guard let replica = parts.storage.replica(ofShard: ordinal) else { return nil }
-        let timing: LoopTiming = LoopTiming(eventLoop: eventLoop, alarm: alarm)
+        let timing: LoopTiming = LoopTiming(round: round, alarm: alarm)
         timings[ordinal] = timing
         let server: ShardServer = ShardServer(
             settings: settings, recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
             aloneSince: parts.storage.lockedAt, ledger: replica.ledger, table: replica.table, snapshots: replica.snapshots,
             procedures: parts.scripts.port(for: settings.possibleKeys, on: eventLoop), network: network, timing: timing,
             client: ShardClients.init, elections: elections, leases: parts.leases, ordinal: ordinal)
+        shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
         let log: Logger = NodeLog.of(settings.shard.name, parts.log)
         let isIdentifying: Bool = settings.shard.id == identifyingShard
         server.onNotice = { [unowned server, unowned shards] in
@@ -102,7 +105,7 @@ extension LoopReplicas: HostPort {
     }
 
     func makeRemote(settings: ShardServer.Settings) -> RemoteShard {
-        let timing: LoopTiming = LoopTiming(eventLoop: eventLoop, alarm: alarm)
+        let timing: LoopTiming = LoopTiming(round: round, alarm: alarm)
         remoteTimings.append(timing)
         let shard: RemoteShard = RemoteShard(settings: settings, network: network, timing: timing)
         timing.endIteration = { [unowned shard] in shard.endIteration() }
@@ -120,6 +123,7 @@ extension LoopReplicas: HostPort {
 
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Result<Void, StorageError>) -> Void) {
         timings.removeValue(forKey: ordinal)?.stop()
+        shards.sharedReads[ordinal] = nil
         shards.rolesChanged()
         let closed: @Sendable (Result<Void, StorageError>) -> Void = onLoop { [shards] result in
             shards.isClosed(ordinal)

@@ -1,11 +1,19 @@
-import NIOCore
 import Paxos
 import Randomness
 import Replica
 
+/// The clocks of this machine, which any thread may read.
+protocol MachineClocks: Clocks {}
+
+extension MachineClocks {
+    var now: Instant { BootClock.now }
+    var stamp: Stamp { Stamp(rawValue: WallClock.microseconds() / 1000) }
+}
+
 /// The clock, random numbers and scheduling for one shard server, on its event loop.
-final class LoopTiming: TimingPort {
-    private let eventLoop: NIOIsolatedEventLoop
+final class LoopTiming: TimingPort, MachineClocks {
+    private let round: LoopRound
+    private var isStopped: Bool = false
     private let alarm: LoopAlarm
     private var alarmNumber = 0
     private var generator = SplitMix64(seed: .random(in: .min ... .max))
@@ -14,31 +22,32 @@ final class LoopTiming: TimingPort {
     var endIteration: (() -> Void)?
     var woke: (() -> Void)?
 
-    /// Has to be called on the event loop.
-    init(eventLoop: any EventLoop, alarm: LoopAlarm) {
-        self.eventLoop = eventLoop.assumeIsolated()
+    init(round: LoopRound, alarm: LoopAlarm) {
+        self.round = round
         self.alarm = alarm
         alarmNumber = alarm.add { [weak self] in self?.woke?() }
     }
-
-    var now: Instant { BootClock.now }
-
-    var stamp: Stamp { Stamp(rawValue: WallClock.microseconds() / 1000) }
 
     func random() -> UInt64 { generator.next() }
 
     func requestIteration() {
         guard !isIterationRequested else { return }
         isIterationRequested = true
-        eventLoop.execute { [self] in
-            isIterationRequested = false
-            endIteration?()
-        }
+        round.add(self)
     }
+
+    func iterate() {
+        isIterationRequested = false
+        endIteration?()
+    }
+
+    /// The files of a stopped shard are closing, and take no further write.
+    func afterIterations(_ work: @escaping () -> Void) { round.afterwards { [self] in if !isStopped { work() } } }
 
     func wake(at instant: Instant) { alarm.set(alarmNumber, to: instant) }
 
     func stop() {
+        isStopped = true
         endIteration = nil
         woke = nil
     }

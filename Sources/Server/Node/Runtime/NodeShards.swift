@@ -19,6 +19,8 @@ final class NodeShards: LoopMember {
     unowned var transport: PeerTransport?
     weak var roleStatus: RoleStatus?
     var heartbeats: NodeHeartbeats?
+    /// For the replicas of this loop.
+    var sharedReads: [Int: SharedReads] = [:]
 
     init(_ parts: NodeParts, loop: Loop, members: PerLoop<NodeShards>) {
         self.loop = loop

@@ -3,6 +3,7 @@ import NIOCore
 import Paxos
 import Replica
 import ShardState
+import Storage
 import Transport
 
 extension NodeShards: OtherLoopsPort {
@@ -16,14 +17,26 @@ extension NodeShards: OtherLoopsPort {
     }
 }
 
+/// What another event loop needs to read a replica's table by itself.
+final class SharedReads: Sendable {
+    let lease: ReadLease
+    let table: TableStore
+
+    init(lease: ReadLease, table: TableStore) {
+        self.lease = lease
+        self.table = table
+    }
+}
+
 /// A router's proxy for a shard that another event loop owns. Commands reach the shard in order.
-final class ShardOnOtherLoop: CommandExecutor {
+final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private let ordinal: Int
     private let owner: Int
     private unowned let shards: NodeShards
     /// As of the latest reply, since only the owner's loop may ask the shard.
     private(set) var featureLevel: UInt16 = 0
     private(set) var hasTable: Bool = false
+    private var reads: SharedReads?
 
     init(_ ordinal: Int, from shards: NodeShards) {
         self.ordinal = ordinal
@@ -39,15 +52,19 @@ final class ShardOnOtherLoop: CommandExecutor {
             let there = members[owner]
             let executor = there.table.executors[ordinal]
             executor.execute(command, isLocal: isLocal, connection: connection) {
-                [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasTable] reply in
+                [loop = there.loop, level = executor.featureLevel, hasTable = executor.hasTable, reads = there.sharedReads[ordinal]] reply
+                in
                 loop.post(to: origin) {
                     caller.value.shard.featureLevel = level
                     caller.value.shard.hasTable = hasTable
+                    caller.value.shard.reads = reads
                     caller.value.completion(reply)
                 }
             }
         }
     }
+
+    func leasedTable() -> LeasedTable? { reads.flatMap { $0.lease.check(for: $0.table, self) } }
 
     /// A closure that is a generic argument by itself would be wrapped in another one.
     private struct Caller {

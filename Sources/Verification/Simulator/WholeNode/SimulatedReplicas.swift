@@ -106,9 +106,11 @@ private final class WeakExecutor: CommandExecutor {
         target.execute(command, isLocal: isLocal, connection: connection, completion: completion)
     }
 
-    func answerAtOnce(_ command: Command) -> Outcome? {
+    func leasedTable() -> LeasedTable? { target?.leasedTable() }
+
+    func answerAtOnce(_ procedure: Procedure) -> Outcome? {
         onCommand()
-        return target?.answerAtOnce(command)
+        return target?.answerAtOnce(procedure)
     }
 
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }

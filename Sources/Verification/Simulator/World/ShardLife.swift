@@ -250,10 +250,14 @@ extension ShardLife: LedgerPort, TablePort {
     func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
-    func answerAtOnce(_ query: Query, at time: ReadTime) -> Outcome? { stores?.table.answerAtOnce(query, at: time) }
+    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { stores?.table.answerAtOnce(query, at: point) }
 
-    func readAtOnce(at time: ReadTime, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
-        stores?.table.readAtOnce(at: time, read)
+    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        stores?.table.lendString(of: key, at: point, to: body) ?? false
+    }
+
+    func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        stores?.table.readAtOnce(at: point, read)
     }
 
     func reportChanges(_ isWanted: Bool) { stores?.table.reportChanges(isWanted) }

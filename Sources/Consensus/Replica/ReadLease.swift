@@ -1,0 +1,75 @@
+package import Commands
+package import Paxos
+package import Rows
+package import ShardState
+import Synchronization
+
+/// A leader's lease, as all event loops of its node see it (docs/internals/reads.md). The leader's loop publishes each change before it
+/// sends anything that follows from the change.
+package final class ReadLease: Sendable {
+    struct Terms: Equatable {
+        let endsAt: Instant
+        /// A follower may have shown everything up to here to its clients.
+        let chosenUpTo: Slot
+        let level: FeatureLevel
+        /// Nil where keys expire by the log's time alone.
+        let clockLead: GroupClock.Lead?
+        /// The pauses of the machine that `endsAt` takes into account.
+        let pauseCount: Int
+    }
+
+    private struct State {
+        var terms: Terms?
+        var checkedAt: Instant = .zero
+    }
+
+    private let state: Mutex<State> = Mutex(State())
+    private let leases: SharedLeases
+
+    init(_ leases: SharedLeases) { self.leases = leases }
+
+    /// When a client has last read under this lease.
+    var checkedAt: Instant { state.withLock { $0.checkedAt } }
+
+    /// Nil ends the lease.
+    func publish(_ terms: Terms?) { state.withLock { $0.terms = terms } }
+
+    /// Nil unless the lease holds. The result covers the requests that have arrived before this call, and no others.
+    package func check(for table: any BriefTable, _ clocks: any Clocks) -> LeasedTable? {
+        let pauseCount: Int = leases.pauseCount(clocks)
+        // The clock is read under the lock, so that the terms were in force at that moment.
+        let checked: (terms: Terms, now: Instant)? = state.withLock { state in
+            guard let terms = state.terms else { return nil }
+            state.checkedAt = clocks.now
+            return (terms, state.checkedAt)
+        }
+        guard let (terms, now) = checked, terms.pauseCount == pauseCount, now < terms.endsAt else { return nil }
+        let time: ReadTime = terms.clockLead.map { ReadTime(time: $0.time(at: now), followsLog: true) } ?? ReadTime()
+        return LeasedTable(table: table, point: ReadPoint(slot: terms.chosenUpTo, time: time), level: terms.level)
+    }
+}
+
+/// A table that gives linearizable answers to the requests that one check of a `ReadLease` covers.
+package struct LeasedTable {
+    private let table: any BriefTable
+    let point: ReadPoint
+    private let level: FeatureLevel
+
+    package init(table: any BriefTable, point: ReadPoint, level: FeatureLevel) {
+        self.table = table
+        self.point = point
+        self.level = level
+    }
+
+    /// Nil if the read has to take the way through the leader's queue. Nothing has happened then.
+    package func answer(_ query: Query) -> Outcome? { isKnownToGroup(query) ? table.answerAtOnce(query, at: point) : nil }
+
+    /// `BriefTable.lendString`.
+    package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        (level >= .newest || isKnownToGroup(.get(key: key))) && table.lendString(of: key, at: point, to: body)
+    }
+
+    private func isKnownToGroup(_ query: Query) -> Bool {
+        level >= .newest || FeatureLevelGate.neededLevel(.query(query)) <= level.rawValue
+    }
+}

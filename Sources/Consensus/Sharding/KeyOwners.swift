@@ -1,0 +1,27 @@
+/// Finds the shard that owns a key. A router asks for each command, and so keeps this apart from the large `ClusterDescription`.
+package struct KeyOwners: Hashable, Sendable {
+    private struct Owner: Hashable {
+        let ordinal: Int
+        let keys: KeyRange
+    }
+
+    /// The shards that are not merged, ascending.
+    private let owners: [Owner]
+
+    init(_ shards: [ShardDescription]) {
+        owners = shards.indices.filter { shards[$0].target == nil }.map { Owner(ordinal: $0, keys: shards[$0].keys) }
+    }
+
+    var ordinals: [Int] { owners.map(\.ordinal) }
+
+    /// Nil if no shard owns the key. Ranges are ascending and disjoint, so only the first range that does not end before the key can hold it.
+    package func ordinal(of key: [UInt8]) -> Int? {
+        var low: Int = 0
+        var high: Int = owners.count
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if owners[middle].keys.ends(before: key) { low = middle + 1 } else { high = middle }
+        }
+        return low < owners.count && !key.lexicographicallyPrecedes(owners[low].keys.lower) ? owners[low].ordinal : nil
+    }
+}

@@ -1,0 +1,92 @@
+import Replica
+import Rows
+
+/// A key and its row in one allocation. The key's bytes follow the header, and a short value follows them.
+final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
+    struct Header {
+        /// A long value is shared with the writes and replies that have it.
+        fileprivate var longValue: [UInt8]?
+        fileprivate(set) var id: UInt64 = 0
+        fileprivate var createdSlot: UInt64 = 0
+        fileprivate var modifiedSlot: UInt64 = 0
+        fileprivate var checksum: UInt64 = 0
+        fileprivate(set) var expiresAt: UInt64?
+        fileprivate(set) var kind: Collection.Kind?
+        /// False if the key is known not to exist.
+        fileprivate(set) var hasRow: Bool = false
+        var isUsed: Bool = false
+        fileprivate let keyCount: UInt32
+        fileprivate let shortCount: UInt32
+    }
+
+    /// What the header, the allocator and the cache's index take for each key.
+    private static let overheadBytes: Int = 136
+
+    static func make(_ row: HeldRow?, at key: HashedKey) -> CachedRow {
+        let shortCount: Int = shortCount(of: row)
+        let buffer: ManagedBuffer<Header, UInt8> = create(minimumCapacity: key.bytes.count + shortCount) { _ in
+            Header(keyCount: UInt32(key.bytes.count), shortCount: UInt32(shortCount))
+        }
+        let cached: CachedRow = unsafeDowncast(buffer, to: CachedRow.self)
+        cached.withUnsafeMutablePointerToElements { $0.initialize(from: key.bytes, count: key.bytes.count) }
+        cached.store(row)
+        return cached
+    }
+
+    private static func shortCount(of row: HeldRow?) -> Int {
+        row.map { $0.value.count <= ReadPoint.lentBytesMax ? $0.value.count : 0 } ?? 0
+    }
+
+    var byteCount: Int { Self.overheadBytes + Int(header.keyCount + header.shortCount) + (header.longValue?.count ?? 0) }
+
+    func has(_ key: HashedKey) -> Bool {
+        withUnsafeMutablePointerToElements { key.isSame(as: UnsafeRawBufferPointer(start: $0, count: Int(header.keyCount))) }
+    }
+
+    /// Returns false, and changes nothing, if the row needs an allocation of another size.
+    func replace(with row: HeldRow?) -> Bool {
+        guard Self.shortCount(of: row) == header.shortCount else { return false }
+        store(row)
+        return true
+    }
+
+    private func store(_ row: HeldRow?) {
+        withUnsafeMutablePointers { header, bytes in
+            header.pointee.hasRow = row != nil
+            header.pointee.kind = row?.kind
+            header.pointee.longValue = nil
+            guard let row else { return }
+            header.pointee.id = row.id
+            header.pointee.createdSlot = row.createdSlot
+            header.pointee.modifiedSlot = row.modifiedSlot
+            header.pointee.checksum = row.checksum
+            header.pointee.expiresAt = row.expiresAt
+            guard row.value.count == header.pointee.shortCount else { return header.pointee.longValue = row.value }
+            (bytes + Int(header.pointee.keyCount)).update(from: row.value, count: row.value.count)
+        }
+    }
+
+    var hasLongValue: Bool { header.longValue != nil }
+
+    /// Requires a row without a long value.
+    func withShortValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        withUnsafeMutablePointerToElements { body(UnsafeRawBufferPointer(start: $0 + Int(header.keyCount), count: Int(header.shortCount))) }
+    }
+
+    private var value: [UInt8] { header.longValue ?? withShortValue { [UInt8]($0) } }
+
+    var row: HeldRow? {
+        guard header.hasRow else { return nil }
+        return HeldRow(
+            id: header.id, value: value, kind: header.kind, createdSlot: header.createdSlot, modifiedSlot: header.modifiedSlot,
+            expiresAt: header.expiresAt, checksum: header.checksum)
+    }
+
+    /// The same without a copy of a string.
+    var storedRow: StoredRow? {
+        guard header.hasRow else { return nil }
+        return StoredRow(
+            id: header.id, createdSlot: header.createdSlot, modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt,
+            checksum: header.checksum, kind: header.kind, header: header.kind == nil ? [] : value)
+    }
+}

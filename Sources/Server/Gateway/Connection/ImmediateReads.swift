@@ -1,0 +1,92 @@
+import Commands
+import NIOCore
+import RESP
+import Replica
+import Routing
+import Rows
+import ShardState
+
+/// Answers a connection's short reads from the table of a shard that this node leads, whichever event loop has the shard
+/// (docs/internals/reads.md). Such a read needs no action and no slot: its reply goes straight to the output.
+///
+/// A method that returns false has done nothing, and the read takes the way of all other commands.
+final class ImmediateReads {
+    /// A longer key is not worth keeping a buffer for.
+    private static let keyBytesMax: Int = 256
+
+    private let gateway: Gateway
+    private let replies: ReplyWriter
+    private var lease: CheckedLease?
+    /// Is used again and again, so that a `GET` allocates nothing.
+    private var name: [UInt8] = []
+    /// Asked before the output grows beyond what is not counted.
+    private let hasRoom: (_ byteCount: Int) -> Bool
+    /// The approximate size of the last reply.
+    private(set) var lastByteCount: Int = 0
+
+    init(_ gateway: Gateway, replies: ReplyWriter, hasRoom: @escaping (_ byteCount: Int) -> Bool) {
+        self.hasRoom = hasRoom
+        self.gateway = gateway
+        self.replies = replies
+    }
+
+    /// That of the read that was answered last.
+    var shard: Int? { lease?.shard }
+
+    /// Call this before requests are taken that may have arrived since the last read, and before each other command.
+    func forgetLease() { lease = nil }
+
+    /// Answers `GET` without a copy of its value.
+    func answer(stringAt argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
+        guard argument.count <= min(Self.keyBytesMax, gateway.parser.keyBytesMax), isPossible(for: client),
+            fits(ReadPoint.lentBytesMax)
+        else { return false }
+        if name.count != argument.count { name = [UInt8](argument) } else { name.withUnsafeMutableBytes { $0.copyMemory(from: argument) } }
+        let key: Key = client.database.stored(name)
+        gateway.service.checkLease(of: key, &lease)
+        guard let table = lease?.table else { return false }
+        let version: ProtocolVersion = client.version
+        return table.lendString(of: key) { value in
+            gateway.counters.countRead(isHit: value != nil)
+            lastByteCount = value?.count ?? 0
+            replies.append(string: value, version)
+        }
+    }
+
+    func answer(_ parsed: ParsedCommand, _ client: ClientState) -> Bool {
+        switch parsed {
+        case .get(let key): return isPossible(for: client) && answer(.get(key: key), of: key, .value, client)
+        case .read(let read, let form):
+            guard isPossible(for: client), !read.hasProcedureFallback, let key = firstKey(ofOneShard: read.routedKeys) else { return false }
+            return answer(.read(read), of: key, form, client)
+        case .write, .blocking, .keyspace, .reply: return false
+        }
+    }
+
+    private func answer(_ query: Query, of key: Key, _ form: ReplyForm, _ client: ClientState) -> Bool {
+        gateway.service.checkLease(of: key, &lease)
+        guard let outcome = lease?.table?.answer(query) else { return false }
+        lastByteCount = ServiceReply.outcome(outcome).byteCount
+        guard fits(lastByteCount) else { return false }
+        gateway.counters.count(read: outcome)
+        let reply: Reply = form.reply(to: outcome)
+        if case .error(let text) = reply { gateway.clock.countError(text.utf8, command: client.lastCommand?.ordinal) }
+        replies.append(reply, client.version)
+        return true
+    }
+
+    /// An answer at once would overtake commands in flight. The other conditions need the `ActionDispatcher`.
+    private func isPossible(for client: ClientState) -> Bool {
+        replies.ring.isEmpty && client.replies == .on && client.tracking == nil && !client.readsLocally && !gateway.holdsBackClients
+    }
+
+    private func fits(_ byteCount: Int) -> Bool { replies.heldBytes + byteCount <= SharedBound.uncountedBytes || hasRoom(byteCount) }
+
+    private func firstKey(ofOneShard keys: CommandKeys) -> Key? {
+        switch keys {
+        case .one(let key): key
+        case .several(let keys): gateway.service.placement(of: keys) == .oneShard ? keys.first : nil
+        case .none: nil
+        }
+    }
+}

@@ -1,0 +1,41 @@
+import NIOCore
+
+/// Ends the iterations of one loop's shards together. So a peer gets the messages of all shards in one piece, and the ledgers' threads are woken
+/// only after all of the loop's own work. Confined to the event loop.
+final class LoopRound {
+    private let eventLoop: NIOIsolatedEventLoop
+    private var requests: CircularBuffer<LoopTiming> = CircularBuffer()
+    private var followUps: CircularBuffer<() -> Void> = CircularBuffer()
+    private var isScheduled: Bool = false
+    private var isRunning: Bool = false
+
+    /// Has to be called on the event loop.
+    init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
+
+    /// The shard takes part in the next round.
+    func add(_ timing: LoopTiming) {
+        requests.append(timing)
+        schedule()
+    }
+
+    /// Runs `work` at the end of this round, or of the next one if none is running.
+    func afterwards(_ work: @escaping () -> Void) {
+        followUps.append(work)
+        if !isRunning { schedule() }
+    }
+
+    private func schedule() {
+        guard !isScheduled else { return }
+        isScheduled = true
+        eventLoop.execute { [self] in run() }
+    }
+
+    private func run() {
+        isScheduled = false
+        isRunning = true
+        // A shard that asks again meanwhile belongs to the next round.
+        for _ in 0..<requests.count { requests.removeFirst().iterate() }
+        isRunning = false
+        while let work = followUps.popFirst() { work() }
+    }
+}

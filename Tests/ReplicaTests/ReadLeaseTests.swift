@@ -1,0 +1,87 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Sharding
+import Testing
+
+/// What another event loop would read under a leader's published lease. It may look between any two events of the leader's loop.
+@Suite struct ReadLeaseTests {
+    private final class PointRecorder: BriefTable {
+        var point: ReadPoint?
+
+        func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
+            self.point = point
+            return nil
+        }
+    }
+
+    private final class FixedClocks: Clocks {
+        let now: Instant
+        let stamp: Stamp
+
+        init(_ clocks: any Clocks, later: Int64, wallLater: UInt64) {
+            now = clocks.now + .milliseconds(later)
+            stamp = Stamp(rawValue: clocks.stamp.rawValue + wallLater)
+        }
+    }
+
+    private func point(of life: Life, by clocks: (any Clocks)? = nil) -> ReadPoint? {
+        let recorder = PointRecorder()
+        _ = life.server.readLease.check(for: recorder, clocks ?? life)?.answer(.get(key: [1]))
+        return recorder.point
+    }
+
+    private func start(seed: UInt64, _ cluster: ClusterSettings = ClusterSettings()) throws -> (World, Life) {
+        let world = World(seed: seed, cluster: cluster)
+        for machine in world.machines { machine.start() }
+        world.run(for: .milliseconds(3000))
+        return (world, try #require(world.leader?.life))
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func aLeaseCoversAllThatAnyTableShows(seed: UInt64) throws {
+        let (world, first) = try start(seed: seed)
+        // The followers choose without the leader's own write.
+        first.machine.ledgerDelay = 30_000...60_000
+        var holders = Set<NodeID>()
+        for round in 0..<60 {
+            let leader = world.leader?.life
+            leader?.perform {
+                leader?.server.execute(.mutation(.write(SetString(key: [1], value: [UInt8(round)]))), isLocal: false) { _ in }
+                if round % 10 == 9 { leader?.server.handOver {} }
+            }
+            _ = world.run(atMost: .milliseconds(40)) {
+                let points = world.machines.compactMap { machine in machine.life.flatMap { point(of: $0) }.map { (machine.node, $0) } }
+                let shown = world.machines.map(\.disk.table.appliedUpTo).max() ?? .none
+                #expect(points.count <= 1 && points.allSatisfy { $0.1.slot >= shown }, "round \(round): \(points), \(shown)")
+                holders.formUnion(points.map(\.0))
+                return false
+            }
+        }
+        #expect(holders.count > 1 && world.failures.isEmpty)
+    }
+
+    @Test func aLeaseEndsWhileItsLoopDoesNothing() throws {
+        let (world, leader) = try start(seed: 1)
+        defer { extendLifetime(world) }
+        #expect(point(of: leader, by: FixedClocks(leader, later: 50, wallLater: 50)) != nil)
+        #expect(point(of: leader, by: FixedClocks(leader, later: 301, wallLater: 301)) == nil)
+    }
+
+    @Test func aPauseThatAnotherLoopNoticesEndsTheLease() throws {
+        let (world, leader) = try start(seed: 1)
+        #expect(point(of: leader) != nil)
+        leader.machine.stampSkew += 1000
+        #expect(point(of: leader) == nil && point(of: leader) == nil)
+        world.run(for: .milliseconds(500))
+        #expect(point(of: leader) != nil)
+    }
+
+    @Test func quorumReadsHaveNoLease() throws {
+        var cluster = ClusterSettings()
+        cluster.reads = .quorum
+        let (world, leader) = try start(seed: 1, cluster)
+        #expect(point(of: leader) == nil && world.leader != nil)
+    }
+}
