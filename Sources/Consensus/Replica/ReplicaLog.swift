@@ -11,6 +11,7 @@ final class ReplicaLog {
     private let readBytesMax: Int
     /// The writes that have come since the last commit began.
     private var batch: LedgerWrite?
+    /// Each iteration asks for this, and a comparison of `batch` with nil would copy the write.
     private(set) var hasBatch: Bool = false
     private(set) var isCommitting: Bool = false
     private var reads: [UInt64: LogRequest] = [:]

@@ -56,7 +56,7 @@ package struct KeyIndex<Item> {
             index = (index + 1) & mask
         }
         buckets[gap] = Bucket()
-        // Whoever sweeps the buckets must not pass mostly empty ones.
+        // The index shrinks, or the cache's clock hand would pass mostly empty buckets.
         if buckets.count > Self.bucketsMin, 16 * count < buckets.count { resize(to: buckets.count / 2) }
     }
 

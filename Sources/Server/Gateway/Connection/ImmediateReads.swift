@@ -30,7 +30,7 @@ final class ImmediateReads {
         self.replies = replies
     }
 
-    /// That of the read that was answered last.
+    /// The ordinal of the last read's shard.
     var shard: Int? { lease?.shard }
 
     /// Call this before requests are taken that may have arrived since the last read, and before each other command.
