@@ -104,6 +104,9 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         return reply
     }
 
+    /// Runs `work` before the next iteration.
+    func soon(_ work: @escaping () -> Void) { pending.append(work) }
+
     func tell(_ event: StorageEvent) {
         server.completed(event)
         run()

@@ -19,12 +19,13 @@ private struct Scripts: QuickProcedurePort {
         let reply = (try? row?.value()) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")
         let writes: [Mutation] =
             switch name {
-            case "increment": [.write(Increment(key: key, by: 1))]
+            case "increment", "conflict": [.write(Increment(key: key, by: 1))]
             case "push": [.request("RPUSH ? job", [key])]
             case "take" where row != nil: [.write(DeleteKeys(keys: [key]))]
             default: []
             }
-        let expected = [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)]
+        let content = name == "conflict" ? .string(bytes("never")) : row?.content
+        let expected = [ExpectedRow(key: key, content: content, expiresAt: row?.expiresAt)]
         let effects = Transaction(conditions: [], expected: expected, commands: writes.map { .mutation($0) }, reply: reply)
         return ProcedureResult(transaction: effects, written: [], deletesAll: false)
     }
@@ -291,6 +292,25 @@ private final class Leader {
         leader.hear(.twoPhase(.abort(first)), 4, after: 0)
         leader.shard.run(for: .milliseconds(60))
         #expect(leader.replies == ["-", "1", "2"] && leader.outcomes(3) == [.done] && leader.shard.running.isEmpty)
+    }
+
+    /// The second script waits for the lock before the first one is sent again. Then both are in one job, which leaves out the second.
+    @Test func aScriptThatHasMetALockWaitsForItsPredecessorsNextAttempt() throws {
+        let leader = try Leader()
+        let id = TransactionID(number: 1, coordinator: 7)
+        leader.hear(.twoPhase(.lock(id, Footprint([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
+        let first = Mutation.procedure(script("conflict", "other"))
+        leader.receive(first, 3, after: 0)
+        leader.receive(.procedure(script("increment", "k", .behindProcedures)), 4, after: 3)
+        leader.shard.whileApplying = { leader.shard.soon { leader.receive(first, 3, after: 0) } }
+        leader.shard.run(for: .milliseconds(0))
+        leader.send(.request("INCR n"), .procedure(script("increment", "first")))
+        leader.hear(.twoPhase(.abort(id)), 5, after: 0)
+        #expect(leader.replies == ["1", "2"] && leader.outcomes(5) == [.done], "the shard goes on")
+        try #require(leader.shard.running.count == 1)
+        leader.shard.finishProcedure(with: "a")
+        leader.shard.run(for: .milliseconds(60))
+        #expect(leader.outcomes(3).last == .value(bytes("a")) && leader.outcomes(4) == [.value(bytes("-"))])
     }
 
     @Test func aScriptBehindACommandThatIsTooLargeToStageRunsOnItsOwnThread() throws {

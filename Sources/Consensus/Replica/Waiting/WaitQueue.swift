@@ -123,10 +123,13 @@ final class WaitQueue {
 
     /// The same for a command that was admitted before its predecessor had to wait.
     func holdIfFollower(_ proposal: inout Proposal) -> Bool {
-        guard !byID.isEmpty, byID[proposal.id] == nil else { return false }
-        let summary: ProposalSummary = proposal.summarize()
-        guard followsWaiter(proposal, summary) else { return false }
-        insert(&proposal, .behind(.earlierCommand))
+        guard !byID.isEmpty, followsWaiter(proposal, proposal.summarize()) else { return false }
+        guard let known = byID[proposal.id] else {
+            insert(&proposal, .behind(.earlierCommand))
+            return true
+        }
+        // The script has met locks, and its predecessor has been sent again since. `LogTail` has left both out.
+        if known.state == .retrying, !known.isSlow { set(.behind(.earlierCommand), of: known) }
         return true
     }
 
