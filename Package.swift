@@ -141,7 +141,7 @@ let package = Package(
         program("Tools/DecreeCLI", ["ClusterFile", "Node", "Operator", "Paxos", "RDB", "Bench", arguments]),
         library("Verification/Linearizability"),
         library("Verification/Fuzzing", ["Randomness"]),
-        library("Verification/FaultVFS", ["Randomness", "CSQLite"]),
+        library("Verification/FaultVFS", ["Randomness", "CSQLite", "SQLite"]),
         .target(name: "CFiber", path: "Sources/Verification/CFiber"),
         library(
             "Verification/Simulator",

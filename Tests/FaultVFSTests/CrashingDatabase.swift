@@ -11,8 +11,8 @@ struct CrashingDatabase {
     private var states: [[Int64: Int64]] = [[:]]
     private static let path = "/node/data.sqlite"
 
-    init(seed: UInt64, synchronous: String) throws {
-        machine = try Machine(seed: seed)
+    init(seed: UInt64, synchronous: String, isLayered: Bool = true) throws {
+        machine = try Machine(seed: seed, isLayered: isLayered)
         self.synchronous = synchronous
         random = SplitMix64(seed: seed)
     }

@@ -12,10 +12,12 @@ final class Machine {
     let disk: SimulatedDisk
     private let name = "machine\(machineCount.wrappingAdd(1, ordering: .relaxed).newValue)"
     private(set) var vfs: FaultVFS
+    private let isLayered: Bool
 
-    init(seed: UInt64) throws {
+    init(seed: UInt64, isLayered: Bool = true) throws {
+        self.isLayered = isLayered
         disk = SimulatedDisk(seed: seed)
-        vfs = FaultVFS(name: name, disk: disk)
+        vfs = FaultVFS(name: name, disk: disk, isLayered: isLayered)
         try vfs.register()
         _ = try vfs.process.makeDirectory("/node")
         try vfs.process.syncDirectory("/")
@@ -24,7 +26,7 @@ final class Machine {
     /// Starts the next process, after a crash or a kill.
     func boot() throws(DiskError) {
         vfs.unregister()
-        vfs = FaultVFS(name: name, disk: disk)
+        vfs = FaultVFS(name: name, disk: disk, isLayered: isLayered)
         try vfs.register()
     }
 

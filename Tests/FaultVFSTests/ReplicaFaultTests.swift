@@ -18,14 +18,14 @@ import Testing
 
     /// Injects the fault into one operation after the other, each in a separate run, until a run has no more such operations.
     private func spoil(
-        _ fault: Fault, _ actions: Set<Operation.Action>, kind: StorageError.Kind
+        _ fault: Fault, _ actions: Set<Operation.Action>, kind: StorageError.Kind, isLayered: Bool = true
     ) throws -> (failures: Int, operations: Int) {
         let script = ReplicaScript(writes: 12)
         var number = 0
         var failures = 0
         while true {
             number += 1
-            var run = try ReplicaRun(seed: UInt64(number), script: script)
+            var run = try ReplicaRun(seed: UInt64(number), script: script, isLayered: isLayered)
             let chosen = Nth(number)
             run.machine.disk.watch { actions.contains($0.action) && chosen.isReached() ? fault : nil }
             if let failure = run.play() {
@@ -103,9 +103,9 @@ import Testing
     }
 
     /// Writes continue by themselves once there is space again. Only a replica that can't open for lack of space reports that and ends.
-    @Test func aWriteWithoutRoomIsTriedAgainAndLosesNothing() throws {
-        let (failures, operations) = try spoil(.full, [.write], kind: .full)
-        #expect(operations > 100 && failures < operations * 2 / 3, "\(failures) of \(operations)")
+    @Test(arguments: [(false, 100), (true, 40)]) func aWriteWithoutRoomIsTriedAgainAndLosesNothing(isLayered: Bool, writesMin: Int) throws {
+        let (failures, operations) = try spoil(.full, [.write], kind: .full, isLayered: isLayered)
+        #expect(operations > writesMin && failures < operations * 2 / 3, "\(failures) of \(operations)")
     }
 
     @Test func aDiskOfAnySizeMayFillUp() throws {

@@ -115,8 +115,8 @@ struct ReplicaRun {
     /// Runs the first work of the table's writer only after the replica has opened.
     private let writer = InlineExecutor()
 
-    init(seed: UInt64, script: ReplicaScript) throws {
-        machine = try Machine(seed: seed)
+    init(seed: UInt64, script: ReplicaScript, isLayered: Bool = true) throws {
+        machine = try Machine(seed: seed, isLayered: isLayered)
         self.script = script
     }
 

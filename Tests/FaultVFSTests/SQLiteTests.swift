@@ -3,23 +3,25 @@ import SQLite
 import Testing
 
 @Suite struct SQLiteTests {
-    private func violations(_ synchronous: String, seeds: ClosedRange<UInt64>) throws -> [UInt64: String] {
+    private func violations(_ synchronous: String, seeds: ClosedRange<UInt64>, isLayered: Bool) throws -> [UInt64: String] {
         var found: [UInt64: String] = [:]
         for seed in seeds {
-            var database = try CrashingDatabase(seed: seed, synchronous: synchronous)
+            var database = try CrashingDatabase(seed: seed, synchronous: synchronous, isLayered: isLayered)
             found[seed] = try database.violation(crashes: 3)
         }
         return found
     }
 
-    @Test func whatIsSyncedSurvivesEveryCrash() throws {
-        let found = try violations("FULL", seeds: 1...200)
+    @Test(arguments: [false, true]) func whatIsSyncedSurvivesEveryCrash(isLayered: Bool) throws {
+        let found = try violations("FULL", seeds: 1...200, isLayered: isLayered)
         #expect(found.isEmpty, "by seed: \(found)")
     }
 
     /// Proves that the test above can find losses.
     @Test(arguments: ["NORMAL", "OFF"]) func whatIsNotSyncedIsLost(synchronous: String) throws {
-        #expect(try violations(synchronous, seeds: 1...40).count > 20)
+        #expect(try violations(synchronous, seeds: 1...40, isLayered: false).count > 20)
+        // A commit that is one write is more often kept whole.
+        #expect(try violations(synchronous, seeds: 1...40, isLayered: true).count > 10)
     }
 
     @Test func theSameSeedCrashesToTheSameBytes() throws {

@@ -27,6 +27,8 @@ package final class FaultVFS {
     package let process: DiskProcess
     /// Room ends at a quota, not at the end of the disk. SQLite's unix VFS has a result of its own only for the latter.
     package var hasQuota = false
+    /// Files have the `FileLayer` of a node's own VFS. Without it the disk sees each call of SQLite.
+    let isLayered: Bool
     private let clock: VirtualClock
     private var random: SplitMix64
     private let methods: UnsafeMutablePointer<sqlite3_io_methods>
@@ -41,7 +43,8 @@ package final class FaultVFS {
     }
 
     /// `seed` determines the random bytes that SQLite gets from this VFS.
-    package init(name: String, disk: SimulatedDisk, seed: UInt64 = 0, clock: VirtualClock = .stopped) {
+    package init(name: String, disk: SimulatedDisk, seed: UInt64 = 0, clock: VirtualClock = .stopped, isLayered: Bool = true) {
+        self.isLayered = isLayered
         self.name = name
         self.clock = clock
         process = DiskProcess(disk)

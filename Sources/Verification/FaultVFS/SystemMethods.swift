@@ -1,5 +1,6 @@
 import CSQLite
 import Glibc
+import SQLite
 
 private func system(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?) -> FaultVFS? {
     vfs?.pointee.pAppData.map { Unmanaged<FaultVFS>.fromOpaque($0).takeUnretainedValue() }
@@ -48,6 +49,7 @@ extension sqlite3_vfs {
                 errno = EIO
                 return SQLITE_CANTOPEN
             }
+            if vfs.isLayered { FileLayer.add(to: file, path: name, flags: flags, isPaced: false) }
             flagsResult?.pointee = flags
             return SQLITE_OK
         }

@@ -12,6 +12,8 @@ package struct StorageMedium: Sendable {
     let cacheBudget: CacheBudget?
     /// The threads of `RowPrefetch`. Without them nothing is fetched ahead.
     package var prefetchPool: ThreadPool?
+    /// The tables of a node share one.
+    package var batchPace: BatchPace = BatchPace()
 
     package init(
         vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),
@@ -25,7 +27,7 @@ package struct StorageMedium: Sendable {
     }
 
     package static func operatingSystem(limits: StorageLimits = StorageLimits(), cacheBudget: CacheBudget? = nil) -> StorageMedium {
-        StorageMedium(vfs: nil, pacedVFS: PacedFiles.registeredName, fileSystem: FileSystem(), limits: limits, cacheBudget: cacheBudget)
+        StorageMedium(vfs: LayeredVFS.plain, pacedVFS: LayeredVFS.paced, fileSystem: FileSystem(), limits: limits, cacheBudget: cacheBudget)
     }
 }
 

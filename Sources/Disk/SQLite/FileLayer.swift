@@ -1,0 +1,109 @@
+package import CSQLite
+import Glibc
+
+/// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`), and may pace writes.
+///
+/// A paced file is synced after each 256 KiB, and the writer rests. Without this, a checkpoint of thousands of pages would leave them all to
+/// the one sync at its end. Every other sync, the ledgers' too, would have to wait for as long as the disk takes for that.
+package final class FileLayer {
+    private typealias File = UnsafeMutablePointer<sqlite3_file>
+
+    /// SQLite takes its address for that of the file's methods.
+    private struct Table {
+        var methods: sqlite3_io_methods
+        let layer: FileLayer
+    }
+
+    private static let pieceBytes: Int = 256 << 10
+    /// The first of the locks in a log's shared memory is the writer's.
+    private static let writeLock: Int32 = 0
+
+    private let file: File
+    private let base: UnsafePointer<sqlite3_io_methods>
+    /// Nil for a database.
+    private var frames: FrameBuffer?
+    /// Of a database.
+    private var log: FileLayer?
+    private var pace: WritePace?
+    private var unsyncedBytes: Int = 0
+
+    private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isPaced: Bool) {
+        self.file = file
+        self.base = base
+        frames = isLog ? FrameBuffer() : nil
+        pace = isPaced ? WritePace(at: .now) : nil
+    }
+
+    /// A VFS calls this for each file that it has opened, with the arguments that SQLite has given it.
+    package static func add(to file: UnsafeMutablePointer<sqlite3_file>, path: UnsafePointer<CChar>?, flags: Int32, isPaced: Bool) {
+        guard flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL) != 0, let base = file.pointee.pMethods else { return }
+        let isLog: Bool = flags & SQLITE_OPEN_WAL != 0
+        let layer: FileLayer = FileLayer(file, base, isLog: isLog, isPaced: isPaced)
+        if isLog { of(sqlite3_database_file_object(path)).log = layer }
+        let table: UnsafeMutablePointer<Table> = .allocate(capacity: 1)
+        table.initialize(to: Table(methods: methods(over: base.pointee), layer: layer))
+        file.pointee.pMethods = UnsafeRawPointer(table).assumingMemoryBound(to: sqlite3_io_methods.self)
+    }
+
+    private static func table(of file: File?) -> UnsafeMutablePointer<Table> {
+        guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite calls the methods of open files only") }
+        return UnsafeMutableRawPointer(mutating: methods).assumingMemoryBound(to: Table.self)
+    }
+
+    private static func of(_ file: File?) -> FileLayer { table(of: file).pointee.layer }
+
+    private static func methods(over base: sqlite3_io_methods) -> sqlite3_io_methods {
+        var methods: sqlite3_io_methods = base
+        methods.xWrite = { FileLayer.of($0).write(UnsafeRawBufferPointer(start: $1, count: Int($2)), at: $3) }
+        methods.xRead = { FileLayer.of($0).read(into: $1, count: $2, at: $3) }
+        methods.xSync = { file, flags in FileLayer.of(file).flushed { $0.sync(flags) } }
+        methods.xTruncate = { file, size in FileLayer.of(file).flushed { $0.base.pointee.xTruncate(file, size) } }
+        methods.xFileSize = { file, size in FileLayer.of(file).flushed { $0.base.pointee.xFileSize(file, size) } }
+        if base.xShmLock != nil { methods.xShmLock = { FileLayer.of($0).lock($1, count: $2, flags: $3) } }
+        methods.xClose = { file in
+            let table: UnsafeMutablePointer<Table> = FileLayer.table(of: file)
+            let layer: FileLayer = table.move().layer
+            table.deallocate()
+            layer.frames = nil
+            file?.pointee.pMethods = layer.base
+            return layer.base.pointee.xClose(file)
+        }
+        return methods
+    }
+
+    private func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
+        frames?.write(bytes, at: offset, writeThrough) ?? writeThrough(bytes, at: offset)
+    }
+
+    private func read(into bytes: UnsafeMutableRawPointer?, count: Int32, at offset: Int64) -> Int32 {
+        let code: Int32 = frames?.willRead(count: count, at: offset, writeThrough) ?? SQLITE_OK
+        return code == SQLITE_OK ? base.pointee.xRead(file, bytes, count, offset) : code
+    }
+
+    private func flushed(_ next: (FileLayer) -> Int32) -> Int32 {
+        let code: Int32 = frames?.flush(writeThrough) ?? SQLITE_OK
+        return code == SQLITE_OK ? next(self) : code
+    }
+
+    /// Frames that are left have been rolled back. Written later, they would land among those of another writer.
+    private func lock(_ first: Int32, count: Int32, flags: Int32) -> Int32 {
+        if first == Self.writeLock, flags & SQLITE_SHM_UNLOCK != 0, log?.frames != nil { log?.frames = FrameBuffer() }
+        return base.pointee.xShmLock(file, first, count, flags)
+    }
+
+    private func writeThrough(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
+        let code: Int32 = base.pointee.xWrite(file, bytes.baseAddress, Int32(bytes.count), offset)
+        unsyncedBytes += bytes.count
+        guard code == SQLITE_OK, pace != nil, unsyncedBytes >= Self.pieceBytes else { return code }
+        let began: ContinuousClock.Instant = .now
+        let syncCode: Int32 = sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY)
+        let now: ContinuousClock.Instant = .now
+        if syncCode == SQLITE_OK, let rest = pace?.rest(after: now - began, at: now) { usleep(UInt32(rest / .microseconds(1))) }
+        return syncCode
+    }
+
+    private func sync(_ flags: Int32) -> Int32 {
+        unsyncedBytes = 0
+        return base.pointee.xSync(file, flags)
+    }
+}

@@ -1,0 +1,37 @@
+import CSQLite
+import Glibc
+
+/// SQLite's own VFS with a `FileLayer` over its files. Connections open them by these names, which are nil if this SQLite lacks that VFS.
+package enum LayeredVFS {
+    package static let plain: String? = register("decree") { LayeredVFS.open($1, $2, $3, $4, isPaced: false) }
+    package static let paced: String? = register("decree-paced") { LayeredVFS.open($1, $2, $3, $4, isPaced: true) }
+
+    private typealias Open =
+        @convention(c) (
+            UnsafeMutablePointer<sqlite3_vfs>?, UnsafePointer<CChar>?, UnsafeMutablePointer<sqlite3_file>?, Int32,
+            UnsafeMutablePointer<Int32>?
+        ) -> Int32
+
+    /// It stays for as long as the process does.
+    private static var base: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
+
+    private static func register(_ name: String, open: Open) -> String? {
+        _ = SQLiteLibrary.prepare
+        guard let base else { return nil }
+        let table: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
+        table.initialize(to: base.pointee)
+        table.pointee.zName = UnsafePointer(strdup(name))
+        table.pointee.xOpen = open
+        return sqlite3_vfs_register(table, 0) == SQLITE_OK ? name : nil
+    }
+
+    private static func open(
+        _ path: UnsafePointer<CChar>?, _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32,
+        _ outFlags: UnsafeMutablePointer<Int32>?, isPaced: Bool
+    ) -> Int32 {
+        guard let base, let file else { return SQLITE_CANTOPEN }
+        let code: Int32 = base.pointee.xOpen(base, path, file, flags, outFlags)
+        if code == SQLITE_OK { FileLayer.add(to: file, path: path, flags: flags, isPaced: isPaced) }
+        return code
+    }
+}

@@ -1,0 +1,82 @@
+import Foundation
+import SQLite
+import Testing
+
+@Suite struct FileLayerTests {
+    let directory = TemporaryDirectory()
+
+    /// Writes so much that syncs come between the pieces, and then runs a checkpoint.
+    @Test func whatIsWrittenInPiecesIsWhole() throws {
+        let path = directory.path + "/paced.sqlite"
+        let name = try #require(LayeredVFS.paced)
+        let rows = 2000
+        do {
+            let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: name)
+            _ = try connection.text("PRAGMA journal_mode = WAL")
+            try connection.execute("CREATE TABLE rows (id INTEGER PRIMARY KEY, bytes BLOB)")
+            let transaction = try connection.begin()
+            try connection.execute(
+                """
+                INSERT INTO rows (id, bytes)
+                WITH RECURSIVE ids (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM ids WHERE id < \(rows))
+                SELECT id, zeroblob(2000) FROM ids
+                """)
+            try transaction.commit()
+            #expect(try connection.checkpoint(.passive).isComplete)
+        }
+        let reader = try Connection(path: path, access: .readOnly, busyTimeout: 0)
+        #expect(try reader.integer("SELECT sum(length(bytes)) FROM rows") == Int64(rows * 2000))
+        #expect(try reader.text("PRAGMA integrity_check") == "ok")
+    }
+
+    /// Its cache is so small that a transaction writes frames before it commits, and never syncs.
+    private func spilling(_ path: String) throws -> Connection {
+        let name: String = try #require(LayeredVFS.plain)
+        let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: name)
+        _ = try connection.text("PRAGMA journal_mode = WAL")
+        try connection.execute("PRAGMA synchronous = OFF; PRAGMA cache_size = 5; CREATE TABLE rows (id INTEGER PRIMARY KEY, bytes BLOB)")
+        return connection
+    }
+
+    private func insertion(of count: Int) -> String {
+        "INSERT INTO rows (bytes) WITH RECURSIVE ids (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM ids WHERE id < \(count)) "
+            + "SELECT randomblob(3000) FROM ids"
+    }
+
+    /// SQLite writes over its own frames, and then corrects all their checksums. A copy without the log's index has to verify those.
+    @Test(arguments: [1, 8, 14, 15, 16, 100]) func aCommitIsInTheFileWithoutASync(rows: Int) throws {
+        let (path, copy) = (directory.path + "/live.sqlite", directory.path + "/copy.sqlite")
+        let connection = try spilling(path)
+        try connection.execute("BEGIN; \(insertion(of: rows)); UPDATE rows SET bytes = zeroblob(3000); COMMIT")
+        let reader = try Connection(path: path, access: .readOnly, busyTimeout: 0)
+        #expect(try reader.integer("SELECT count(*) FROM rows WHERE bytes = zeroblob(3000)") == Int64(rows))
+        for suffix in ["", "-wal"] { try FileManager.default.copyItem(atPath: path + suffix, toPath: copy + suffix) }
+        let recovered = try Connection(path: copy, access: .readWrite, busyTimeout: 0)
+        #expect(try recovered.integer("SELECT count(*) FROM rows WHERE bytes = zeroblob(3000)") == Int64(rows))
+        #expect(connection.commitCount == 2)
+    }
+
+    @Test func framesThatWereRolledBackSpareAnotherWriter() throws {
+        let path = directory.path + "/live.sqlite"
+        let connection = try spilling(path)
+        try connection.execute("BEGIN; \(insertion(of: 12)); ROLLBACK")
+        let other = try Connection(path: path, access: .readWrite, busyTimeout: 0)
+        try other.execute("\(insertion(of: 20)); UPDATE rows SET bytes = zeroblob(3000) WHERE id % 2 = 0")
+        let digest = "SELECT group_concat(hex(substr(bytes, 1, 8))) FROM rows"
+        let written = try other.text(digest)
+        #expect(try connection.text(digest) == written)
+        #expect(try connection.text("PRAGMA integrity_check") == "ok")
+    }
+
+    @Test func theWriterRestsAsTheSyncsTakeAndNeverForLong() {
+        let start = ContinuousClock.now
+        var pace = WritePace(at: start)
+        #expect(pace.rest(after: .milliseconds(1), at: start) == .milliseconds(3))
+        #expect(pace.rest(after: .milliseconds(200), at: start) == WritePace.restMax)
+        // The writer for a slow disk has used up its total rest for this window, and continues without more.
+        let rests = (0..<100).map { _ in pace.rest(after: .seconds(1), at: start + .seconds(4)) }
+        #expect(rests.reduce(.milliseconds(13), +) == WritePace.restPerWindow)
+        #expect(rests.last == .zero)
+        #expect(pace.rest(after: .seconds(1), at: start + WritePace.window) == WritePace.restMax)
+    }
+}
