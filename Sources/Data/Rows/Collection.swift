@@ -59,7 +59,11 @@ package enum KeyKind: UInt8, Hashable, Sendable, CaseIterable {
 
 /// The row's value is text, so that SQL can read it: the numbers above in their order, with spaces between them.
 extension Collection {
-    package var bytes: [UInt8] { [UInt8](numbers: [id, count, hash] + details) }
+    package var bytes: [UInt8] { bytes(followedBy: nil) }
+
+    package func bytes(followedBy last: UInt8?) -> [UInt8] {
+        [UInt8](numberCount: 3 + details.count, followedBy: last) { $0 == 0 ? id : $0 == 1 ? count : $0 == 2 ? hash : details[$0 - 3] }
+    }
 
     /// Nil for what `bytes` never returns.
     package init?(kind: Kind, bytes: [UInt8]) {
@@ -83,20 +87,26 @@ extension Collection {
 
 /// Numbers as text, with a space between two.
 extension [UInt8] {
-    package init(numbers: [UInt64]) {
-        // Each write to a collection comes here, and a `String` of a long number would be allocated.
-        self.init(unsafeUninitializedCapacity: 21 * numbers.count) { text, count in
-            for var rest in numbers.reversed() {
-                repeat {
-                    text[count] = UInt8(ascii: "0") + UInt8(rest % 10)
-                    rest = rest / 10
-                    count = count + 1
-                } while rest > 0
-                text[count] = UInt8(ascii: " ")
-                count += 1
+    package init(numbers: [UInt64]) { self.init(numberCount: numbers.count, followedBy: nil) { numbers[$0] } }
+
+    /// Each write to a collection comes here. So the text is written on the stack, from its end, and allocated once.
+    @inline(__always) init(numberCount: Int, followedBy last: UInt8?, _ number: (Int) -> UInt64) {
+        self = withUnsafeTemporaryAllocation(byteCount: 21 * numberCount + 1, alignment: 1) { text in
+            var start: Int = text.count
+            func prepend(_ byte: UInt8) {
+                start -= 1
+                text[start] = byte
             }
-            count = Swift.max(0, count - 1)
-            text[..<count].reverse()
+            if let last { prepend(last) }
+            for index in (0..<numberCount).reversed() {
+                var rest: UInt64 = number(index)
+                repeat {
+                    prepend(UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10))
+                    rest /= 10
+                } while rest > 0
+                if index > 0 { prepend(UInt8(ascii: " ")) }
+            }
+            return [UInt8](UnsafeRawBufferPointer(rebasing: text[start...]))
         }
     }
 

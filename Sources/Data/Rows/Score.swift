@@ -26,7 +26,11 @@ package struct Score: Hashable, Sendable {
     package init(order: UInt64) { number = Double(bitPattern: order >> 63 == 1 ? order ^ 1 << 63 : ~order) }
 
     /// The shortest digits that stand for this score and no other, in Redis's form.
-    package var text: [UInt8] { [UInt8](description.utf8) }
+    package var text: [UInt8] {
+        // Most scores are whole and not negative, and need no `String`.
+        guard number.sign == .plus, number < 0x1p63, let whole = UInt64(exactly: number) else { return [UInt8](description.utf8) }
+        return [UInt8](numberCount: 1, followedBy: nil) { _ in whole }
+    }
 }
 
 extension Score: CustomStringConvertible {

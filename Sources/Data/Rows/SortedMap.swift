@@ -150,6 +150,9 @@ package struct SortedMap: Sendable {
         return low
     }
 
+    /// The first entry whose key is not below `key`.
+    package func entry(notBelow key: [UInt8]) -> Entry? { entry(at: position(notBelow: key)) }
+
     /// Nil after the last entry, and before the first.
     package func entry(at position: Position) -> Entry? {
         guard position.block >= 0, position.block < blocks.count else { return nil }

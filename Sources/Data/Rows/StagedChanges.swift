@@ -11,19 +11,17 @@ package struct StagedChanges: Sendable {
 
     /// Collections that are made here have numbers from this one on, until `commit`.
     static let firstMade: UInt64 = 1 << 62
-    /// Most transactions change so few keys that comparing is cheaper than hashing.
-    private static let unindexedMax: Int = 8
 
     /// In the order of the keys' first changes. So every replica makes the changes in the same order.
     private(set) var rows: [Change] = []
-    private var indexes: [Key: Int] = [:]
+    private var indexes: KeyListIndex = KeyListIndex()
     var elements: [UInt64: SortedMap] = [:]
     /// Collections of the base that go with their elements.
     var removed: [Collection] = []
     /// All rows of the base are gone.
     var isCleared: Bool = false
 
-    func index(of key: Key) -> Int? { rows.count <= Self.unindexedMax ? rows.indices.first { rows[$0].key == key } : indexes[key] }
+    func index(of key: Key) -> Int? { indexes.position(of: key, among: rows.count) { rows[$0].key } }
 
     mutating func note(_ key: Key, _ row: (content: RowContent, state: KeyState)?, replaces: Bool) {
         if let index = index(of: key) {
@@ -32,8 +30,7 @@ package struct StagedChanges: Sendable {
             return
         }
         rows.append(Change(key: key, row: row, replaces: replaces))
-        guard rows.count > Self.unindexedMax else { return }
-        for index in indexes.count..<rows.count { indexes[rows[index].key] = index }
+        indexes.update(count: rows.count) { [rows] in rows[$0].key }
     }
 
     package func commit(to table: inout some Rows, slot: UInt64) throws {

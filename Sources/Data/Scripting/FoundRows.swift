@@ -7,8 +7,9 @@ import ShardState
 final class FoundRows: ReadableRows {
     let time: UInt64
     private let source: any RowSource
-    private var rows: [[UInt8]: FoundRow?] = [:]
-    private var order: [[UInt8]] = []
+    /// What must still hold when the log has the procedure's effects.
+    private(set) var all: [ProcedureResult.KeyRow] = []
+    private var index: KeyListIndex = KeyListIndex()
     /// Those that a flush has emptied. Nil stands for all.
     private var hidden: Set<Database?> = []
     /// Set during a trial: the keys that it has missed.
@@ -22,16 +23,15 @@ final class FoundRows: ReadableRows {
         self.source = source
     }
 
-    /// What must still hold when the log has the procedure's effects.
-    var all: [ProcedureResult.KeyRow] { order.map { ($0, rows[$0] ?? nil) } }
+    private func position(of key: Key) -> Int? { index.position(of: key, among: all.count) { all[$0].key } }
 
     /// Reads all at once those of these keys that are not known yet.
     func find(_ keys: [[UInt8]]) throws {
-        let missing = keys.filter { rows[$0] == nil }
+        let missing: [Key] = all.isEmpty ? keys : keys.filter { position(of: $0) == nil }
         guard !missing.isEmpty else { return }
-        for (key, row) in zip(missing, try source.find(missing)) where rows[key] == nil {
-            rows[key] = .some(row.flatMap { isDue($0.expiresAt, at: time) ? nil : $0 })
-            order.append(key)
+        for (key, row) in zip(missing, try source.find(missing)) where position(of: key) == nil {
+            all.append((key, row.flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }))
+            index.update(count: all.count) { all[$0].key }
         }
     }
 
@@ -59,9 +59,9 @@ final class FoundRows: ReadableRows {
 
     private func row(of key: [UInt8]) throws -> FoundRow? {
         if !hidden.isEmpty, hidden.contains(nil) || hidden.contains(Database(of: key)) { return nil }
-        if let row = rows[key] { return row }
+        if let position = position(of: key) { return all[position].row }
         if missed == nil { try find([key]) } else { missed?.append(key) }
-        return rows[key] ?? nil
+        return position(of: key).flatMap { all[$0].row }
     }
 
     func value(of key: [UInt8]) throws -> [UInt8]? { try row(of: key)?.value() }

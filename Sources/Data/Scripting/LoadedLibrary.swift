@@ -70,7 +70,7 @@ final class LoadingCaller: ScriptCaller {
     }
 
     func shouldStop(after steps: Int) -> Bool { engine.thread.now > endsAt }
-    func call(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8] { Array("-ERR no command can be called here\r\n".utf8) }
+    func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply { .error("ERR no command can be called here") }
     func mayCall(_ arguments: Arguments) -> CallPermission { .denied }
     func log(level: Int, _ text: String) { engine.log("function library: \(text)") }
 }

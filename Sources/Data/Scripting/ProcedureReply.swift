@@ -24,17 +24,16 @@ extension ProcedureReply: ByteForm {
     package var byteCount: Int { reply.count + 1 }
 
     package func write(to writer: inout ByteWriter) {
-        let notes: [Publication?] = publications + (reads == nil ? [] : [nil])
-        writer.write(list: notes) { writer, publication in
-            if let publication {
-                writer.write(flag: publication.isSharded)
-                writer.write(counted: publication.channel)
-                writer.write(counted: publication.payload)
-            } else if let reads {
-                writer.write(Self.readsKind)
-                writer.write(reads.tracker)
-                writer.write(list: reads.keys)
-            }
+        writer.writeVarint(UInt64(publications.count + (reads == nil ? 0 : 1)))
+        for publication in publications {
+            writer.write(flag: publication.isSharded)
+            writer.write(counted: publication.channel)
+            writer.write(counted: publication.payload)
+        }
+        if let reads {
+            writer.write(Self.readsKind)
+            writer.write(reads.tracker)
+            writer.write(list: reads.keys)
         }
         writer.write(raw: reply)
     }

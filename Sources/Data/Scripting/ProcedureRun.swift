@@ -92,7 +92,7 @@ final class ProcedureRun {
         if procedure.isTransaction { reply.writeNumber("*", Int64(procedure.requests.count)) }
         for (index, request) in procedure.requests.enumerated() {
             database = procedure.database
-            reply.writeBytes(CopiedArguments(request).with { carryOut($0, version: version) })
+            reply.write(CopiedArguments(request).with { carryOut($0, version: version) }, as: version)
             // A procedure that has come to its end is not stopped for its time.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
@@ -109,11 +109,12 @@ final class ProcedureRun {
             guard charge(0, after: elapsed) else { return nil }
         }
         // A script can answer with any error, and its node must not take that for a sign to run it again.
-        if reply.readableBytesView.elementsEqual(Procedure.needsOtherShardReply) { reply.setString(".", at: reply.writerIndex - 3) }
+        var bytes: Bytes = reply.withUnsafeReadableBytes { Bytes($0) }
+        if bytes == Procedure.needsOtherShardReply { bytes[bytes.count - 3] = UInt8(ascii: ".") }
         let answer: ProcedureReply = ProcedureReply(
             publications: publications,
             reads: procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.lexicographicallyPrecedes($1) }) },
-            reply: reply.getBytes(at: 0, length: reply.readableBytes) ?? [])
+            reply: bytes)
         let effects = Transaction(
             conditions: procedure.watched, commands: mutations.map { .mutation($0) },
             reply: answer.bytes)
@@ -162,35 +163,34 @@ final class ProcedureRun {
 
     // MARK: - Requests
 
-    /// Returns the reply in RESP.
-    private func carryOut(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8] {
+    private func carryOut(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
             guard let (_, role) = try engine.commands.command(of: arguments) else {
                 throw RequestError("ERR unknown command '\(arguments.prefix(0))'")
             }
             return try perform(role, arguments, version)
         } catch {
-            return Reply.error(error.text).bytes(as: version)
+            return .error(error.text)
         }
     }
 
-    private func perform(_ role: ScriptRole?, _ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
+    private func perform(_ role: ScriptRole?, _ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> Reply {
         switch role {
         case nil: throw .notAllowed
-        case .data(let data): return try perform(try engine.parser.parse(data, arguments, in: database)).bytes(as: version)
-        case .reply(let make): return make(arguments, engine.parser).bytes(as: version)
-        case .node: return engine.commands.reply(to: arguments).bytes(as: version)
+        case .data(let data): return try perform(try engine.parser.parse(data, arguments, in: database))
+        case .reply(let make): return make(arguments, engine.parser)
+        case .node: return engine.commands.reply(to: arguments)
         case .callFunction(let isReadOnly): return try callFunction(arguments, isReadOnly: isReadOnly, version)
         case .evaluate(let reference): return try run(try Script.Call(arguments, reference), reference, version)
         case .select:
             database = try Database(selectedBy: arguments)
-            return Reply.ok.bytes(as: version)
+            return .ok
         case .publish(let isSharded):
             effectByteCount += arguments[1].count + arguments[2].count
             try checkMemory(effectByteCount)
             publications.append(try Publication(request: arguments, isSharded: isSharded))
             // The subscribers are known only once the log has the script's effects.
-            return Reply.integer(0).bytes(as: version)
+            return .integer(0)
         }
     }
 
@@ -216,12 +216,12 @@ final class ProcedureRun {
         try begin(.mutation(.write(write)))
         let write = Corrections.applied(to: write.anchored(at: time), atLevel: source.featureLevel)
         let mutation: Mutation = .write(write)
-        let command = Command.mutation(mutation)
-        if let computed = write as? any ComputedWrite { return try outcome(ofEffects: computed) }
+        if let computed = write.computed { return try outcome(ofEffects: computed) }
         guard write.code.level <= source.featureLevel else {
             throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
         }
-        try checkMemory(effectByteCount + command.byteCount)
+        let byteCount: Int = Command.mutation(mutation).byteCount
+        try checkMemory(effectByteCount + byteCount)
         var staged = write
         if let database = (write as? Flush)?.database {
             // The rows that are staged here do not know which others there are. Across shards they become the effects, so they
@@ -236,7 +236,7 @@ final class ProcedureRun {
         }
         if case .failed = outcome { return outcome }
         mutations.append(mutation)
-        effectByteCount += command.byteCount
+        effectByteCount += byteCount
         try checkMemory(outcome.byteCount)
         return outcome
     }
@@ -355,7 +355,7 @@ final class ProcedureRun {
 
     // MARK: - Scripts
 
-    private func run(_ call: Script.Call, _ reference: Script.Reference, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
+    private func run(_ call: Script.Call, _ reference: Script.Reference, _ version: ProtocolVersion) throws(RequestError) -> Reply {
         let source: Procedure.Source? =
             switch reference {
             case .source: Procedure.Source(hash: SHA1.hexadecimal(call.source), text: call.source)
@@ -369,7 +369,7 @@ final class ProcedureRun {
 
     /// `FCALL function count key … argument …`
     private func callFunction(_ arguments: Arguments, isReadOnly wantsReadOnly: Bool, _ version: ProtocolVersion) throws(RequestError)
-        -> [UInt8]
+        -> Reply
     {
         let call = try Script.Call(function: arguments)
         let name = String(decoding: call.source, as: UTF8.self).lowercased()
@@ -391,13 +391,13 @@ final class ProcedureRun {
         throw RequestError("ERR Function not found")
     }
 
-    private func reply(_ end: ScriptMachine.End) -> [UInt8] {
+    private func reply(_ end: ScriptMachine.End) -> Reply {
         switch end {
-        case .reply(let reply): return reply
-        case .stopped: return []
+        case .reply(let reply): return .written(reply)
+        case .stopped: return .written([])
         case .outOfMemory:
             stopReason = "the script needs more than \(engine.memoryMax >> 20) MiB of memory"
-            return []
+            return .written([])
         }
     }
 }
@@ -418,18 +418,18 @@ extension ProcedureRun: ScriptCaller {
         return stopReason != nil
     }
 
-    func call(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8] {
+    func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
             // Lua asks for itself only after a thousand steps, and these may be calls.
             let byteCount = (0..<arguments.count).reduce(0) { $0 + arguments[$1].count }
             guard !shouldStop(after: Self.requestSteps + byteCount / Self.bytesOfStep) else { throw .unavailable }
             return try call(arguments, version)
         } catch {
-            return Reply.error(error.text).bytes(as: version)
+            return .error(error.text)
         }
     }
 
-    private func call(_ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> [UInt8] {
+    private func call(_ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> Reply {
         let commands = engine.commands
         guard let named = commands.description(of: arguments[0]) else { throw RequestError("ERR Unknown Redis command called from script") }
         guard named.takes(arguments.count) else { throw RequestError("ERR Wrong number of args calling Redis command from script") }

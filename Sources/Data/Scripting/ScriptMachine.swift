@@ -1,5 +1,6 @@
 import CLua
 import Hashing
+import NIOCore
 import RESP
 
 /// The answer to `redis.acl_check_cmd`. The numbers are those of `ScriptHost.mayCall`.
@@ -12,8 +13,8 @@ enum CallPermission: Int32 {
 
 /// What a script needs while it runs.
 protocol ScriptCaller: AnyObject {
-    /// Carries out `redis.call`, and returns the reply in RESP.
-    func call(_ arguments: Arguments, version: ProtocolVersion) -> [UInt8]
+    /// Carries out `redis.call`.
+    func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply
     /// Whether the script's user may send this command. It is not carried out.
     func mayCall(_ arguments: Arguments) -> CallPermission
     func log(level: Int, _ text: String)
@@ -35,14 +36,14 @@ final class ScriptMachine {
     fileprivate var caller: (any ScriptCaller)?
     fileprivate var output: [UInt8] = []
     /// The reply of the last call, where Lua finds it.
-    fileprivate var callReply = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    private var callReply: ByteBuffer = ByteBuffer()
+
+    /// Between runs `callReply` keeps no more memory than this.
+    private static let keptBytesMax: Int = 64 << 10
 
     init(memoryMax: Int) { self.memoryMax = memoryMax }
 
-    deinit {
-        if let machine { ScriptMachineDestroy(machine) }
-        callReply.deallocate()
-    }
+    deinit { if let machine { ScriptMachineDestroy(machine) } }
 
     /// `hash` is the source's, in hexadecimal.
     func run(
@@ -98,6 +99,7 @@ final class ScriptMachine {
         defer {
             self.caller = nil
             output = []
+            if callReply.capacity > Self.keptBytesMax { callReply = ByteBuffer() }
         }
         guard let machine = machine ?? makeMachine() else { return .outOfMemory }
         switch source.withUnsafeBytes({ source in withName(name) { run(machine, $0, ScriptBytes(source)) } }) {
@@ -137,11 +139,12 @@ final class ScriptMachine {
     }
 
     private func call(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int, _ version: Int32) -> ScriptBytes {
-        let reply = CopiedArguments(arguments, count).with { caller?.call($0, version: version == 3 ? .resp3 : .resp2) ?? [] }
-        callReply.deallocate()
-        callReply = .allocate(byteCount: reply.count, alignment: 1)
-        reply.withUnsafeBytes { callReply.copyMemory(from: $0) }
-        return ScriptBytes(UnsafeRawBufferPointer(callReply))
+        let version: ProtocolVersion = version == 3 ? .resp3 : .resp2
+        let reply: Reply = CopiedArguments(arguments, count).with { caller?.call($0, version: version) ?? .null }
+        callReply.clear()
+        callReply.write(reply, as: version)
+        // The buffer's memory stays where it is until the next call.
+        return callReply.withUnsafeReadableBytes { ScriptBytes($0) }
     }
 
     private func withName<Result>(_ hash: [UInt8], _ body: (UnsafePointer<CChar>?) -> Result) -> Result {

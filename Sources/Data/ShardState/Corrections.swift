@@ -48,7 +48,7 @@ package enum Corrections {
     /// Nil if it needs no correction.
     private static func replacement(of write: any WriteOperation) -> (any WriteOperation)? {
         if type(of: write) == SetString.self { return (write as? SetString)?.keepingAnyTTL }
-        guard var read = write as? GroupRead, read.readsPending else { return nil }
+        guard type(of: write) == GroupRead.self, var read = write as? GroupRead, read.readsPending else { return nil }
         read.countsRedelivery = true
         return read
     }

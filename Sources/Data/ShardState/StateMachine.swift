@@ -260,6 +260,13 @@ package struct StateMachine: Hashable, Sendable {
         try interpreter.perform(write, slot: slot, on: &rows)
     }
 
+    /// The shard's time at `groupTime`. Nil unless a `GET` of the key may go straight to the rows. It is mutating so that the caller does not
+    /// copy the machine.
+    package mutating func time(ofReading key: Key, at groupTime: UInt64) -> UInt64? {
+        guard deferred.isIdle || !deferred.lock(.get(key: key)), interpreter.transfers.serves(key) else { return nil }
+        return clockOffset.shardTime(of: groupTime)
+    }
+
     package func context(slot: UInt64 = 0, now: UInt64) -> OperationContext { interpreter.context(slot: slot, now: now) }
 
     /// Answers from the current rows, which `DeferredCommands.lock` has to allow. Throws only the errors of `rows`. `time` is the shard's, and

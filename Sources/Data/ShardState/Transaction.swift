@@ -91,7 +91,7 @@ package struct ExpectedRow: Hashable, Sendable {
         switch content {
         case .collection(var collection):
             if collection.id >= firstProvisionalID { collection.id = 0 }
-            return collection.bytes + [1 + collection.kind.rawValue]
+            return collection.bytes(followedBy: 1 + collection.kind.rawValue)
         case .string(let value) where value.count <= 64: return value + [0]
         case .string(let value): return SHA1.hash(value) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
         }

@@ -3,6 +3,9 @@ struct ReplyCursor {
     /// The longest line with a number.
     static let numberBytesMax: Int = 23
 
+    /// CR and LF, as a little-endian number.
+    private static let lineEnd: UInt16 = 0x0A0D
+
     private let free: UnsafeMutableRawBufferPointer
     private(set) var count: Int = 0
 
@@ -41,10 +44,20 @@ struct ReplyCursor {
     }
 
     @inline(__always) mutating func putBulk(_ bytes: UnsafeRawBufferPointer) {
-        putNumber("$", Int64(bytes.count))
-        let start: Int = take(bytes.count)
-        UnsafeMutableRawBufferPointer(rebasing: free[start..<count]).copyMemory(from: bytes)
-        endLine()
+        if bytes.count < 100 { putShortLength(UInt32(truncatingIfNeeded: bytes.count)) } else { putNumber("$", Int64(bytes.count)) }
+        let start: Int = take(bytes.count &+ 2)
+        guard let place = free.baseAddress?.advanced(by: start) else { return }
+        if let source = bytes.baseAddress { place.copyMemory(from: source, byteCount: bytes.count) }
+        place.storeBytes(of: Self.lineEnd.littleEndian, toByteOffset: bytes.count, as: UInt16.self)
+    }
+
+    /// A collection's answer has many short strings. The last four bytes of their first line are one number.
+    @inline(__always) private mutating func putShortLength(_ length: UInt32) {
+        let zero: UInt32 = UInt32(UInt8(ascii: "0"))
+        if length >= 10 { put(UInt8(ascii: "$")) }
+        let first: UInt32 = length >= 10 ? zero &+ length / 10 : UInt32(UInt8(ascii: "$"))
+        let line: UInt32 = first | (zero &+ length % 10) << 8 | UInt32(Self.lineEnd) << 16
+        free.storeBytes(of: line.littleEndian, toByteOffset: take(4), as: UInt32.self)
     }
 
     /// Returns where the bytes begin.

@@ -65,6 +65,8 @@ package protocol WriteOperation: DataOperation {
     var onlyAdds: Bool { get }
     /// The form in which it travels.
     var erased: AnyWrite { get }
+    /// Nil unless it is a `ComputedWrite`. A cast would search the program's conformances.
+    var computed: (any ComputedWrite)? { get }
 
     /// The keyspace notifications for a key that it has written.
     func events(for key: Key) -> [KeyEvent]
@@ -200,6 +202,7 @@ extension ReadOperation {
 extension WriteOperation {
     /// A collection disappears with its last element, so the operation's own event comes first.
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
+    package var computed: (any ComputedWrite)? { nil }
     package var onlyRemoves: Bool { false }
     package var changedHash: Key? { nil }
     package var onlyAdds: Bool { false }
@@ -220,6 +223,8 @@ extension WriteOperation {
 }
 
 extension ComputedWrite {
+    package var computed: (any ComputedWrite)? { self }
+
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let (outcome, writes) = try effects(on: rows, in: context)
         for write in writes {

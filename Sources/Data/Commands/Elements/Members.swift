@@ -10,7 +10,9 @@ enum MemberSubkey {
 
     static func of(_ member: Bytes) -> Bytes { Bytes(tag: 1, ordered: Checksum.of(member), member) }
     static func from(_ hash: UInt64) -> Bytes { Bytes(tag: 1, ordered: hash) }
-    static func member(_ subkey: Bytes) -> Bytes { Bytes(subkey.dropFirst(nameOffset)) }
+    static func member(_ subkey: Bytes) -> Bytes {
+        subkey.withUnsafeBytes { Bytes(UnsafeRawBufferPointer(rebasing: $0[min(nameOffset, $0.count)...])) }
+    }
     static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
 }
 

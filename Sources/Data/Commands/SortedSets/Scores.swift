@@ -15,6 +15,8 @@ extension Score {
 
 extension CommandRequest {
     func score(_ index: Int, else error: String = CommandFailure.notADecimal.errorText) throws(RequestError) -> Score {
+        // Most scores are whole, and need no `String`. An integer has no negative zero.
+        if let whole = arguments.integer(index), whole != 0 { return Score(Double(whole)) }
         guard let score = Score(text: arguments.text(index)) else { throw RequestError(error) }
         return score
     }

@@ -44,7 +44,7 @@ final class CachedElements {
     /// `found` are all elements of the range.
     func add(_ found: [Element], in range: ElementRange) {
         var joined = range
-        while let next = self.range(at: ranges.position(notBelow: range.lower)), !range.upper.precedes(next.lower) {
+        while let next = self.range(notBelow: range.lower), !range.upper.precedes(next.lower) {
             if next.lower.precedes(joined.lower) { joined.lower = next.lower }
             if joined.upper.precedes(next.upper) { joined.upper = next.upper }
             remove(next)
@@ -63,7 +63,7 @@ final class CachedElements {
 
     /// Forgets the beginning of a range, or all of a short one.
     func evictSome() {
-        guard let known = range(at: ranges.position(notBelow: hand)) ?? range(at: ranges.position(notBelow: [])) else { return }
+        guard let known = range(notBelow: hand) ?? range(notBelow: []) else { return }
         let evicted = elements.elements(in: known, limit: Self.evictedAtOnceMax)
         for element in evicted { set(nil, at: element.subkey) }
         remove(known)
@@ -73,19 +73,20 @@ final class CachedElements {
         if !rest.isEmpty { insert(rest) }
     }
 
-    private func range(at position: SortedMap.Position) -> ElementRange? {
-        ranges.entry(at: position).map { ElementRange(from: $0.value ?? [], to: $0.key) }
+    /// The first range whose upper bound is not below `bound`.
+    private func range(notBelow bound: Bytes) -> ElementRange? {
+        ranges.entry(notBelow: bound).map { ElementRange(from: $0.value ?? [], to: $0.key) }
     }
 
     private func range(around subkey: Bytes) -> ElementRange? {
         // Ranges don't touch, so none begins where this one ends.
-        guard let next = range(at: ranges.position(notBelow: subkey)), subkey.precedes(next.upper) else { return nil }
+        guard let next = range(notBelow: subkey), subkey.precedes(next.upper) else { return nil }
         return subkey.precedes(next.lower) ? nil : next
     }
 
     /// The range with the subkeys just below `bound`.
     private func range(below bound: Bytes) -> ElementRange? {
-        range(at: ranges.position(notBelow: bound)).flatMap { $0.lower.precedes(bound) ? $0 : nil }
+        range(notBelow: bound).flatMap { $0.lower.precedes(bound) ? $0 : nil }
     }
 
     private func insert(_ range: ElementRange) {

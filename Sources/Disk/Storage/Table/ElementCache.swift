@@ -5,6 +5,8 @@ import Rows
 /// It evicts by the clock algorithm over collections, and takes a large collection apart in small steps.
 final class ElementCache {
     private var byCollection: [UInt64: CachedElements] = [:]
+    /// A command mostly uses one collection, and asks for it many times.
+    private var recent: CachedElements?
     private var clock: [CachedElements] = []
     private var hand: Int = 0
     private(set) var byteCount: Int = 0
@@ -23,14 +25,14 @@ final class ElementCache {
 
     /// Nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes, of collection: UInt64) -> Bytes?? {
-        guard let cached = byCollection[collection], let value = cached.element(at: subkey) else { return nil }
+        guard let cached = find(collection), let value = cached.element(at: subkey) else { return nil }
         cached.isUsed = true
         return .some(value)
     }
 
     /// Nil for a cache miss.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element]? {
-        guard let cached = byCollection[collection], let found = cached.elements(in: range, limit: limit) else { return nil }
+        guard let cached = find(collection), let found = cached.elements(in: range, limit: limit) else { return nil }
         cached.isUsed = true
         return found
     }
@@ -44,7 +46,7 @@ final class ElementCache {
         guard pageBytes <= pageBytesMax else { return }
         // More elements may follow a full page.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
-        change(byCollection[collection] ?? insert(collection)) { $0.add(found, in: known) }
+        change(find(collection) ?? insert(collection)) { $0.add(found, in: known) }
     }
 
     /// The subkeys after a range whose elements are `found`, if they are worth reading too. Short ranges at random places would need many cache
@@ -60,15 +62,16 @@ final class ElementCache {
 
     /// Follows a write. Nil removes the element.
     func put(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
-        guard let cached = byCollection[collection] else { return }
+        guard let cached = find(collection) else { return }
         if let value, value.count > pageBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
         change(cached) { $0.put(value, at: subkey) }
     }
 
-    func remove(_ collection: UInt64) { if let cached = byCollection[collection] { remove(cached) } }
+    func remove(_ collection: UInt64) { if let cached = find(collection) { remove(cached) } }
 
     func removeAll() {
         byCollection = [:]
+        recent = nil
         clock = []
         byteCount = 0
     }
@@ -78,6 +81,11 @@ final class ElementCache {
         // The dictionary itself never shrinks.
         if byteCount / 16 > bytesMax { removeAll() }
         while byteCount > bytesMax { moveHand() }
+    }
+
+    private func find(_ collection: UInt64) -> CachedElements? {
+        if recent?.collection != collection { recent = byCollection[collection] }
+        return recent
     }
 
     private func change(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
@@ -107,6 +115,7 @@ final class ElementCache {
         clock.swapAt(cached.index, clock.count - 1)
         clock.removeLast()
         byCollection[cached.collection] = nil
+        recent = nil
         byteCount -= cached.byteCount
     }
 

@@ -1,0 +1,18 @@
+/// Finds keys in a list that only grows. Most transactions and scripts use so few keys that comparing is cheaper than hashing.
+package struct KeyListIndex: Sendable {
+    private static let unindexedMax: Int = 8
+
+    private var positions: [Key: Int] = [:]
+
+    package init() {}
+
+    package func position(of wanted: Key, among count: Int, key: (Int) -> Key) -> Int? {
+        count <= Self.unindexedMax ? (0..<count).first { key($0) == wanted } : positions[wanted]
+    }
+
+    /// Call it after each new key.
+    package mutating func update(count: Int, key: (Int) -> Key) {
+        guard count > Self.unindexedMax else { return }
+        for position in positions.count..<count { positions[key(position)] = position }
+    }
+}
