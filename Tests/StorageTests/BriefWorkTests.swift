@@ -1,4 +1,5 @@
 import Commands
+import Foundation
 import Paxos
 import Replica
 import ShardState
@@ -205,6 +206,23 @@ import Testing
             return (2...100).count { isReadAtOnce("key\($0)", "value\($0)", from: table) }
         }
         return counts.last == 99
+    }
+
+    /// A thousand new shards would each open a connection for their first writes.
+    @Test func aTableThatNeverHadRowsNeedsNoFile() throws {
+        let replica = try replicas.open(recorder)
+        defer { replica.close() }
+        let holders = { try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count(where: isOfTable) }
+        func isOfTable(_ descriptor: String) -> Bool {
+            (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/" + descriptor)) == replicas.tablePath()
+        }
+        let before = try holders()
+        replica.table.findExpired(at: 1, fromStart: true)
+        replica.table.apply(log(through: 3))
+        replica.table.read([.get(key: bytes("key2")), .get(key: bytes("missing"))])
+        #expect(recorder.seen.answers == [.value(bytes("value2")), .value(nil)])
+        #expect(before == 1)
+        #expect(try holders() == 1)
     }
 
     @Test(arguments: [true, false]) func tablesThatAreInUseShareTheCache(otherCloses: Bool) throws {

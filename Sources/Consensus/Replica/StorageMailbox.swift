@@ -54,9 +54,10 @@ package final class StorageMailbox: Sendable {
         state.withLock { state in
             state.isNotified = false
             guard !state.completions.isEmpty else { return [] }
-            let completions = state.completions
+            let completions: [Completion] = exchange(&state.completions, with: [])
+            guard completions.indices.contains(where: { !exists(completions[$0].ordinal) }) else { return completions }
             state.completions = completions.filter { !exists($0.ordinal) }
-            return state.completions.isEmpty ? completions : completions.filter { exists($0.ordinal) }
+            return completions.filter { exists($0.ordinal) }
         }
     }
 

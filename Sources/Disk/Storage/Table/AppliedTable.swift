@@ -201,10 +201,8 @@ struct AppliedTable: ~Copyable {
     }
 
     mutating func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        guard hasReached(point), machine.deferred.isIdle || !machine.deferred.lock(.get(key: key)), machine.transfers.serves(key) else {
-            return false
-        }
-        return rows.lendString(of: key, until: inShardTime(point.time).time, to: body)
+        guard hasReached(point), let time = machine.time(ofReading: key, at: point.time.time) else { return false }
+        return rows.lendString(of: key, until: time, to: body)
     }
 
     private func hasReached(_ point: ReadPoint) -> Bool { state.appliedUpTo >= point.slot && !isWaiting && backlog.isEmpty }
@@ -443,7 +441,7 @@ struct AppliedTable: ~Copyable {
     /// Returns true if the caller has to start the interval's timer.
     mutating func beginsInterval() -> Bool { schedule.beginsInterval() }
 
-    mutating func intervalHasPassed() { schedule.intervalHasPassed() }
+    mutating func intervalsHavePassed(_ count: Int) { schedule.intervalsHavePassed(count) }
 
     /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
     mutating func take(over other: inout AppliedTable) {

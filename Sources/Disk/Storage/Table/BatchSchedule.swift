@@ -90,11 +90,11 @@ struct BatchSchedule {
         return true
     }
 
-    mutating func intervalHasPassed() {
+    mutating func intervalsHavePassed(_ count: Int) {
         isIntervalRunning = false
-        startIntervals = max(0, startIntervals - 1)
+        startIntervals = max(0, startIntervals - count)
         isQuiet = startIntervals == 0 && entryCount == entryCountAtInterval
-        if isDirty { intervals += 1 }
+        if isDirty { intervals += count }
     }
 
     /// The interval of the table that this one replaces keeps running.

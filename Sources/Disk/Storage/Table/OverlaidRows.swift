@@ -20,8 +20,8 @@ struct OverlaidRows: Rows {
         var changes: RowChanges
         /// Newest first. All but the newest are in the file, and have kept only their elements.
         fileprivate(set) var batches: [RowChanges] = []
-        /// All rows were removed not long ago. Everything written since is in memory, and the file may still have what was there before.
-        fileprivate(set) var hidesFile = false
+        /// All rows are in memory: the table has got its first ones not long ago, or all earlier ones were removed. The file may still have those.
+        fileprivate(set) var hidesFile: Bool
         fileprivate(set) var time: UInt64
         fileprivate(set) var flushed: FlushedRows
         var ends = ElementEnds()
@@ -30,6 +30,7 @@ struct OverlaidRows: Rows {
         var expiring: ExpiryQueue?
 
         init(_ state: TableState, _ machine: StateMachine) {
+            hidesFile = state.largestID == 0 && state.keyCount == 0
             flushed = machine.deferred.flushedRows
             count = state.keyCount
             others = state.others
@@ -150,7 +151,7 @@ struct OverlaidRows: Rows {
         }
         memory.batches = Array(memory.batches.prefix(min(max(kept.count, 1), Self.batchesMax)))
         fitElementCache()
-        memory.hidesFile = batch.clearsAllRows
+        memory.hidesFile = batch.clearsAllRows || (memory.hidesFile && batch.largestIDBefore == 0)
         memory.ends.keep { collection in memory.batches.contains { $0.elements[collection] != nil } }
         return (batch, obsolete)
     }

@@ -2,9 +2,6 @@ import SQLite
 
 /// Keeps a table's caches within its share of the node's memory.
 extension TableStore {
-    /// Less is not worth a walk through the heap.
-    private static let releasedBytesMin = 4 << 20
-
     func noteUse() {
         guard let share = writer.share, share.noteUse() else { return }
         executor.enqueue { [self] in review(share) }
@@ -19,7 +16,7 @@ extension TableStore {
             try table.fitCaches(byteCount: share.byteCount, isIdle: !goesOn)
             return goesOn
         }
-        if before - share.byteCount >= Self.releasedBytesMin { FreeMemory.giveBackSoon() }
+        FreeMemory.giveBackSoon(afterFreeing: CacheBudget.kindCount * (before - share.byteCount))
         if goesOn == true { executor.enqueue(after: CacheShare.reviewInterval) { [weak self] in self?.review(share) } }
     }
 }

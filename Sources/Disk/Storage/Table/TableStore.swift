@@ -216,9 +216,9 @@ package final class TableStore: TablePort, Sendable {
             if let parts = table.takePartChanges() { after.add(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
-            after.batch = table.dueBatch()
+            if let batch = table.dueBatch() { after.batches = [batch] }
             // The batch does not count any more, so memory has room again.
-            if after.batch != nil, !table.isWaiting { try perform(table.takeBacklog(), &table, &after) }
+            if !after.batches.isEmpty, !table.isWaiting { try perform(table.takeBacklog(), &table, &after) }
             after.needsInterval = table.beginsInterval()
             // Before `applied`, so that the leader proposes no step too many.
             if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
@@ -243,7 +243,7 @@ package final class TableStore: TablePort, Sendable {
 
     private func finish(_ after: TableFollowUp) {
         for event in after.events { handlers.completed(event) }
-        if let batch = after.batch { writer.write(batch) { [self] in executor.enqueue { [self] in batchIsWritten() } } }
+        for batch in after.batches { writer.write(batch) { [self] in executor.enqueue { [self] in batchIsWritten() } } }
         if after.needsInterval { runInterval() }
         for work in after.continuations { work() }
     }
@@ -256,8 +256,9 @@ package final class TableStore: TablePort, Sendable {
     }
 
     private func runInterval() {
-        executor.enqueue(after: Self.writeInterval) { [weak self] in
-            self?.runWithFollowUp { (table, _) throws(StorageError) in table.intervalHasPassed() }
+        let wait: BatchPace.Wait = medium.batchPace.beginWait()
+        executor.enqueue(after: Self.writeInterval * Int64(wait.intervalCount)) { [weak self] in
+            self?.runWithFollowUp { (table, _) throws(StorageError) in table.intervalsHavePassed(wait.intervalCount) }
         }
     }
 
@@ -363,7 +364,8 @@ enum TableWork: Sendable {
 /// What is done once the table is free for other work again.
 private struct TableFollowUp: Sendable {
     var events: [StorageEvent] = []
-    var batch: TableBatch?
+    /// One at most. An optional would make this value large, and it is copied for each entry.
+    var batches: [TableBatch] = []
     var needsInterval = false
     var continuations: [@Sendable () -> Void] = []
 

@@ -33,6 +33,7 @@ final class NodeStorage: Sendable {
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
         let prefetchPool: ThreadPool
+        let batchPace: BatchPace = BatchPace()
         let log: Logger
 
         func open(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil) throws(StorageError)
@@ -52,6 +53,7 @@ final class NodeStorage: Sendable {
                 makesWitness: isWitness ?? shard.witnesses.contains(node.id))
             var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
             medium.prefetchPool = prefetchPool
+            medium.batchPace = batchPace
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard.name, mailbox),
