@@ -306,10 +306,10 @@ private final class Leader {
         leader.shard.run(for: .milliseconds(0))
         leader.send(.request("INCR n"), .procedure(script("increment", "first")))
         leader.hear(.twoPhase(.abort(id)), 5, after: 0)
-        #expect(leader.replies == ["1", "2"] && leader.outcomes(5) == [.done], "the shard goes on")
         try #require(leader.shard.running.count == 1)
         leader.shard.finishProcedure(with: "a")
         leader.shard.run(for: .milliseconds(60))
+        #expect(leader.replies == ["1", "2"] && leader.outcomes(5) == [.done], "the shard goes on")
         #expect(leader.outcomes(3).last == .value(bytes("a")) && leader.outcomes(4) == [.value(bytes("-"))])
     }
 

@@ -329,6 +329,11 @@ extension ShardLife: TimingPort {
         perform(at: simulation.now + node.random.span(1...30)) { $0.iterate() }
     }
 
+    /// A node's event loop may take further input before its round ends.
+    func afterIterations(_ work: @escaping () -> Void) {
+        perform(at: simulation.now + node.random.span(1...30)) { if $0.openServer != nil { work() } }
+    }
+
     private func iterate() {
         guard openServer != nil else { return }
         isIterationRequested = false
