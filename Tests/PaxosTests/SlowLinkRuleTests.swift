@@ -33,6 +33,33 @@ private let n3 = NodeID(rawValue: 3)
         return links
     }
 
+    /// A round trip to n3 takes 100 ms, in which the leader proposes 40 of α = 64 slots. It keeps no applied entries, so n3 has to fetch what it has missed.
+    @Test func aDistantFollowerOvertakesSteadyWrites() throws {
+        var settings = Settings()
+        settings.alpha = 64
+        settings.retainedEntriesMax = 0
+        var fixture = try Fixture(settings: settings)
+        try fixture.elect(n1)
+        var distant: [(step: Int, envelope: Envelope)] = []
+        var lastFetch = 0
+        for step in 0..<600 {
+            fixture.pass(.milliseconds(10))
+            fixture.propose(["a", "b", "c", "d"], at: n1)
+            for node in fixture.members where fixture.now >= fixture[node].deadline { fixture.tick(node) }
+            while distant.first?.step == step, case let envelope = distant.removeFirst().envelope {
+                if case .fetch = envelope.message { lastFetch = step }
+                fixture.step(envelope.to.node, .received(envelope))
+            }
+            try fixture.settle { envelope in
+                guard envelope.from.node == n3 || envelope.to.node == n3 else { return false }
+                if !(50..<75).contains(step) { distant.append((step + 5, envelope)) }
+                return true
+            }
+        }
+        #expect((75..<200).contains(lastFetch))
+        #expect(fixture[n3].chosenUpTo.distance(to: fixture[n1].chosenUpTo) < 40)
+    }
+
     /// The promise takes 2 s, and each of its parts 150 ms. A candidate that gave up after 400 ms would never finish.
     @Test func aCandidacyGoesOnWhilePartsOfAPromiseCome() throws {
         var links = try makeOpenLinks(Self.count, bytesPerMillisecond: 200)

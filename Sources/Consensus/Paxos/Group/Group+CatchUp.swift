@@ -32,8 +32,9 @@ extension Group {
         if catchUp.timedOut(chosenUpTo: chosenUpTo, peers: otherLives.map(\.node), settings) { sendFetch(now, &output) }
     }
 
-    mutating func sendFetch(_ now: Instant, _ output: inout Output) {
-        if let request = catchUp.nextRequest(from: chosenUpTo.next, at: now) { send(.fetch(request.message), to: request.peer, &output) }
+    mutating func sendFetch(throughAtLeast least: Slot = .none, _ now: Instant, _ output: inout Output) {
+        guard let request = catchUp.nextRequest(from: chosenUpTo.next, throughAtLeast: least, at: now) else { return }
+        send(.fetch(request.message), to: request.peer, &output)
     }
 
     mutating func handle(_ message: ChosenEntries, from node: NodeID, _ now: Instant, _ output: inout Output) {
@@ -56,8 +57,13 @@ extension Group {
         durability.hold(.store(from: first, upTo: last))
         acceptChosenSlots(now, &output)
         extendCandidacy(withProgress: true, now)
+        // Under steady writes, announced slots alone would keep a distant follower too far behind for any `accept`, for ever. So it asks for
+        // more, until an `accept` continues what it has fetched.
+        let ahead: Slot = last.advanced(by: 2 * settings.alpha)
         if catchUp.received(from: node, isFollowed: message.isFollowed, chosenUpTo: chosenUpTo, settings, at: now) {
-            sendFetch(now, &output)
+            sendFetch(throughAtLeast: node == election.leader ? ahead : .none, now, &output)
+        } else if node == election.leader, !catchUp.isFetching, acceptor.upTo == last {
+            send(.fetch(Fetch(from: last.next, through: ahead)), to: node, &output)
         }
         leadIfPromised(now, &output)
     }

@@ -57,10 +57,10 @@ struct CatchUp: Hashable, Sendable {
         return true
     }
 
-    mutating func nextRequest(from first: Slot, at now: Instant) -> (message: Fetch, peer: NodeID)? {
+    mutating func nextRequest(from first: Slot, throughAtLeast least: Slot, at now: Instant) -> (message: Fetch, peer: NodeID)? {
         guard let old = fetch else { return nil }
         fetch = PendingFetch(peer: old.peer, through: old.through, sentAt: now, heardAt: now, timeout: old.timeout, runs: old.runs)
-        return (Fetch(from: first, through: old.through, runs: UInt16(old.runs)), old.peer)
+        return (Fetch(from: first, through: max(old.through, least), runs: UInt16(old.runs)), old.peer)
     }
 
     /// Moves on to the next of `peers` after a timeout.
