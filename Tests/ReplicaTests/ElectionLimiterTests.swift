@@ -33,6 +33,17 @@ import Testing
         #expect(limiter.mayStand(for: other, since: at(22_000), at: at(23_000)), "it has not been elected for a while")
     }
 
+    /// These groups never become quiescent, and each has a clock of its own.
+    @Test(arguments: [false, true]) func newGroupsAreFoundedFewAtATime(firstIsRemoved: Bool) throws {
+        let limiter = ElectionLimiter()
+        let shards = try (0..<17).map { _ in try LoneShard(elections: limiter) }
+        for shard in shards { shard.run(for: .milliseconds(800)) }
+        #expect(shards.map { $0.server.report.role == .leader } == (0..<17).map { $0 < 16 })
+        if firstIsRemoved { shards[0].removeServer() } else { shards[0].run() }
+        shards[16].run()
+        #expect(shards[16].server.report.role == .leader)
+    }
+
     @Test func handoversBeginOneAfterTheOther() {
         let limiter = ElectionLimiter()
         limiter.handsOver(at: at(100))

@@ -44,7 +44,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// - Parameter awaiting: If not `.none`, the ledger is complete up to this slot, but the table is lost.
     init(
         nodes: Int = 1, awaiting: Slot = .none, limits: ShardLimits = ShardLimits(), supportedLevel: FeatureLevel = .newest,
-        reads: ClusterSettings.Reads = .lease, firstRange: KeyRange? = nil
+        reads: ClusterSettings.Reads = .lease, firstRange: KeyRange? = nil, elections: ElectionLimiter = ElectionLimiter()
     ) throws {
         let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 11), boot: Boot(rawValue: 1))
         let shard = ShardDescription(id: ShardID(name: "shard1"), name: "shard1", keys: try KeyRange(text: "*"), preferredLeader: nil)
@@ -64,7 +64,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: cluster,
                 group: group, limits: limits, firstRange: firstRange),
             recovered: recovered, appliedUpTo: .none, ledger: self, table: self, snapshots: self, procedures: self,
-            network: self, timing: self, client: ShardClients.init)
+            network: self, timing: self, client: ShardClients.init, elections: elections)
         server.onProblem = { [unowned self] in problems.append($0) }
     }
 

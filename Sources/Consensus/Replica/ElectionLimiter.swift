@@ -7,9 +7,12 @@ package final class ElectionLimiter {
     private var candidateCount = 0
     /// The leaders that send heartbeats of their own.
     fileprivate var awakeLeaderCount: Int = 0
+    /// The groups that this node leads from their first election until they are quiescent.
+    fileprivate var foundingCount: Int = 0
     /// When each other node was last elected by any group.
     private var electedAt: [NodeID: Instant] = [:]
 
+    private static let foundingMax: Int = 16
     /// A node that wins one election after the other will soon start the election of its next group.
     private static let nextElectionWithin = TimeSpan.milliseconds(500)
     /// A group waits no longer than this for its preferred leader.
@@ -36,6 +39,9 @@ package final class ElectionLimiter {
         return now >= othersStartUntil && electedAt[preferred].map { now - $0 >= Self.nextElectionWithin } ?? true
     }
 
+    /// A new group has work to do after its election. If that of hundreds piled up, heartbeats would come late, and elections be repeated.
+    fileprivate var hasRoomForNewGroup: Bool { foundingCount + candidateCount < Self.foundingMax }
+
     /// The heartbeats of so many groups take a good part of a processor. Once they come late, no group becomes quiescent any more.
     package var isCrowded: Bool { awakeLeaderCount > 64 }
 
@@ -53,17 +59,35 @@ package final class ElectionLimiter {
 struct ElectionGate {
     let limiter: ElectionLimiter
     /// When the group last had a leader, or this replica started.
-    private(set) var lastLedAt: Instant
+    private var lastLedAt: Instant
+    /// Set while the group counts as being founded. One that has writes never becomes quiescent.
+    private var foundingEndsAt: Instant?
 
-    func mayStand(isLeader: Bool, preferredPeer: NodeID?, at now: Instant) -> Bool {
-        isLeader ? limiter.mayHandOver(at: now) : limiter.mayStand(for: preferredPeer, since: lastLedAt, at: now)
+    private static let foundingTimeMax: TimeSpan = .milliseconds(1000)
+
+    init(_ limiter: ElectionLimiter, at now: Instant) {
+        self.limiter = limiter
+        lastLedAt = now
+    }
+
+    func mayStand(_ status: GroupStatus, preferredPeer: NodeID?, at now: Instant) -> Bool {
+        guard status.leads == nil else { return limiter.mayHandOver(at: now) }
+        return (status.chosenUpTo > .none || limiter.hasRoomForNewGroup) && limiter.mayStand(for: preferredPeer, since: lastLedAt, at: now)
     }
 
     mutating func changed(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
         limiter.changed(from: old.isCandidate, to: new.isCandidate)
         limiter.awakeLeaderCount += (new.leads != nil && !new.isQuiescent ? 1 : 0) - (old.leads != nil && !old.isQuiescent ? 1 : 0)
+        if let end = foundingEndsAt, new.leads == nil || new.isQuiescent || clocks.now >= end { endFounding() }
+        if old.leads == nil, new.leads != nil, old.chosenUpTo == .none {
+            foundingEndsAt = clocks.now + Self.foundingTimeMax
+            limiter.foundingCount += 1
+        }
         guard let leader = new.leader else { return }
         lastLedAt = clocks.now
         if leader != old.leader { limiter.elected(leader, at: lastLedAt) }
     }
+
+    /// Call it also when the replica is removed.
+    mutating func endFounding() { if foundingEndsAt.take() != nil { limiter.foundingCount -= 1 } }
 }

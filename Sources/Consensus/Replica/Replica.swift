@@ -54,7 +54,7 @@ final class Replica {
         self.timing = timing
         self.leases = leases
         readLease = ReadLease(leases)
-        self.elections = ElectionGate(limiter: elections, lastLedAt: timing.now)
+        self.elections = ElectionGate(elections, at: timing.now)
         status = group.status
         isWitness = group.isWitness
         shard = settings.shard
@@ -73,6 +73,8 @@ final class Replica {
             expiry.forgetLoggedTime()
         }
     }
+
+    deinit { elections.endFounding() }
 
     /// The requests since the last call, in order. The owner calls this after each call that may step the group.
     func takeRequests() -> [ReplicaRequest] { requests.isEmpty ? [] : exchange(&requests, with: []) }
@@ -459,7 +461,7 @@ final class Replica {
 
     private var mayStand: Bool {
         let preferredPeer = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
-        return elections.mayStand(isLeader: status.leads != nil, preferredPeer: preferredPeer, at: timing.now)
+        return elections.mayStand(status, preferredPeer: preferredPeer, at: timing.now)
     }
 
     /// Call this before relying on a lease or on the table's staleness.
@@ -477,6 +479,7 @@ final class Replica {
         if output.status.isQuiescent { leases.add(group) }
         elections.changed(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
+        if status.leads != output.status.leads { table.setAwaited(output.status.leads != nil) }
         status = output.status
         cachedReadStatus = nil
         publishLease()
