@@ -44,6 +44,14 @@ import Testing
         #expect(shards[16].server.report.role == .leader)
     }
 
+    @Test func candidatesThatCannotWinLeaveRoomForANewGroup() throws {
+        let limiter = ElectionLimiter()
+        for _ in 0..<31 { limiter.changed(from: false, to: true) }
+        let shard = try LoneShard(elections: limiter)
+        shard.run()
+        #expect(shard.server.report.role == .leader)
+    }
+
     @Test func handoversBeginOneAfterTheOther() {
         let limiter = ElectionLimiter()
         limiter.handsOver(at: at(100))

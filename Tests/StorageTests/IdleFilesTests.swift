@@ -21,8 +21,7 @@ import Testing
         for entry in log(through: 10) {
             replica.ledger.commit(LedgerWrite(number: entry.slot.rawValue, entries: [entry], chosenUpTo: entry.slot))
         }
-        replica.table.apply(log(through: 3))
-        try rest()
+        try write(log(through: 3))
     }
 
     private var isTableOpen: Bool {
@@ -30,6 +29,13 @@ import Testing
         return descriptors.contains {
             (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)")) == replicas.tablePath()
         }
+    }
+
+    /// A table's first rows need no look-up, so only their batch opens the file.
+    private func write(_ entries: [SlottedEntry]) throws {
+        replica.table.apply(entries)
+        if !isTableOpen { replicas.executor.runDelayed() }
+        try rest()
     }
 
     private func rest() throws {
@@ -44,8 +50,7 @@ import Testing
         for path in [replicas.tablePath(), replicas.ledgerPath] { #expect(FileManager.default.contents(atPath: path + "-wal")?.count == 0) }
         // As the last one to leave, the shell deletes the write-ahead log.
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "3")
-        replica.table.apply([set(4, "key4", "value4")])
-        try rest()
+        try write([set(4, "key4", "value4")])
         replica.table.read([.get(key: bytes("key2"))])
         #expect(recorder.seen.answers == [.value(bytes("value2"))])
         #expect(recorder.seen.durableUpTo.last == Slot(4))
@@ -72,10 +77,7 @@ import Testing
 
     @Test(arguments: [true, false]) func anOlderCopyOfAClosedTableIsNotUsed(isRead: Bool) throws {
         let older = try replicas.crashed()
-        for entry in [set(4, "key4", "value4"), set(5, "key5", "value5")] {
-            replica.table.apply([entry])
-            try rest()
-        }
+        for entry in [set(4, "key4", "value4"), set(5, "key5", "value5")] { try write([entry]) }
         try run("/bin/cp", [older.tablePath(), replicas.tablePath()])
         if isRead { replica.table.read([.get(key: bytes("key4"))]) } else { replicas.executor.runDelayed() }
         #expect(recorder.seen.answers.isEmpty)

@@ -40,7 +40,8 @@ package final class ElectionLimiter {
     }
 
     /// A new group has work to do after its election. If that of hundreds piled up, heartbeats would come late, and elections be repeated.
-    fileprivate var hasRoomForNewGroup: Bool { foundingCount + candidateCount < Self.foundingMax }
+    /// Candidates alone keep no new group back, since they may belong to groups without a majority.
+    fileprivate var hasRoomForNewGroup: Bool { foundingCount == 0 || foundingCount + candidateCount < Self.foundingMax }
 
     /// The heartbeats of so many groups take a good part of a processor. Once they come late, no group becomes quiescent any more.
     package var isCrowded: Bool { awakeLeaderCount > 64 }
