@@ -57,12 +57,13 @@ extension Group {
         durability.hold(.store(from: first, upTo: last))
         acceptChosenSlots(now, &output)
         extendCandidacy(withProgress: true, now)
-        // Under steady writes, announced slots alone would keep a distant follower too far behind for any `accept`, for ever. So it asks for
-        // more, until an `accept` continues what it has fetched.
+        // Under steady writes, announced slots alone would keep a distant follower too far behind for any `accept`, for ever. So after a
+        // long run it asks for more, until an `accept` continues what it has fetched.
+        let isChasing: Bool = node == election.leader && stored.count >= CatchUp.longRunEntries
         let ahead: Slot = last.advanced(by: 2 * settings.alpha)
         if catchUp.received(from: node, isFollowed: message.isFollowed, chosenUpTo: chosenUpTo, settings, at: now) {
-            sendFetch(throughAtLeast: node == election.leader ? ahead : .none, now, &output)
-        } else if node == election.leader, !catchUp.isFetching, acceptor.upTo == last {
+            sendFetch(throughAtLeast: isChasing ? ahead : .none, now, &output)
+        } else if isChasing, !catchUp.isFetching, acceptor.upTo == last {
             send(.fetch(Fetch(from: last.next, through: ahead)), to: node, &output)
         }
         leadIfPromised(now, &output)

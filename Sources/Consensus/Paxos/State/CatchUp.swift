@@ -1,6 +1,9 @@
 /// How a replica that is behind gets chosen slots: it fetches entries from one peer at a time, or awaits a snapshot. No fetch begins while
 /// it awaits a snapshot. The methods that return a `Bool` say whether to send `nextRequest` now.
 struct CatchUp: Hashable, Sendable {
+    /// A shorter run only repairs a loss.
+    static let longRunEntries: Int = 8
+
     private var fetch: PendingFetch?
     private(set) var snapshot: AwaitedSnapshot?
 
