@@ -84,8 +84,6 @@ package protocol TablePort: BriefTable {
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool)
     /// Whether `applied` has to say which keys the commands have changed.
     func reportChanges(_ isWanted: Bool)
-    /// Whether clients wait for each entry, as those of a leader do.
-    func setAwaited(_ isAwaited: Bool)
     /// Asks for the hash that the table's rows had at this slot; answered by `rowsHashed`, in the order of the questions.
     func hashRows(at slot: Slot)
 }
@@ -98,7 +96,6 @@ package protocol TableJob: Sendable {
 
 extension TablePort {
     package func reportChanges(_ isWanted: Bool) {}
-    package func setAwaited(_ isAwaited: Bool) {}
     package func dropReads(keeping count: Int) {}
     package func dropLongReads(through number: UInt64) {}
 

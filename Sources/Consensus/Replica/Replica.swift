@@ -479,7 +479,6 @@ final class Replica {
         if output.status.isQuiescent { leases.add(group) }
         elections.changed(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
-        if status.leads != output.status.leads { table.setAwaited(output.status.leads != nil) }
         status = output.status
         cachedReadStatus = nil
         publishLease()

@@ -104,13 +104,7 @@ package struct Connection: ~Copyable {
     }
 
     /// Frees the cached pages that nothing uses at the moment.
-    package borrowing func releaseCache() {
-        var byteCount: Int32 = 0
-        var highest: Int32 = 0
-        sqlite3_db_status(database.pointer, SQLITE_DBSTATUS_CACHE_USED, &byteCount, &highest, 0)
-        sqlite3_db_release_memory(database.pointer)
-        FreeMemory.giveBackSoon(afterFreeing: Int(byteCount))
-    }
+    package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
 
     /// Pages beyond the limit are freed at once.
     package borrowing func limitCache(byteCount: Int) throws(SQLiteError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }

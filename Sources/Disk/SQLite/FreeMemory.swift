@@ -6,11 +6,6 @@ import Synchronization
 package enum FreeMemory {
     private static let isPlanned = Atomic(false)
 
-    /// Less is not worth a walk through the heap.
-    private static let freedBytesMin: Int = 8 << 20
-
-    package static func giveBackSoon(afterFreeing byteCount: Int) { if byteCount >= freedBytesMin { giveBackSoon() } }
-
     /// It goes through the whole heap, so one call serves all connections that close at about the same time.
     package static func giveBackSoon() {
         guard !isPlanned.exchange(true, ordering: .relaxed) else { return }

@@ -3,14 +3,11 @@ import Synchronization
 
 /// The memory that the caches of a node's tables share. So a node needs no more of it after a shard has been split.
 package final class CacheBudget: Sendable {
-    /// Rows, elements, the writers' pages, and the readers' pages.
-    static let kindCount: Int = 4
-
-    /// For each kind of cache.
+    /// For each kind of cache: rows, elements, the writers' pages, and the readers' pages.
     fileprivate let byteCount: Int
     fileprivate let weights = Atomic(0)
 
-    package init(byteCount: Int) { self.byteCount = max(byteCount / Self.kindCount, 1) }
+    package init(byteCount: Int) { self.byteCount = max(byteCount / 4, 1) }
 }
 
 /// One table's part of a `CacheBudget`. Tables that are in use divide it by their sizes.

@@ -31,11 +31,6 @@ final class StoredRows {
     private var isReading = false
     /// The reader has begun its transaction.
     private var hasBegun = false
-    /// The calls of `fitCache` since the last look-up.
-    private var unusedCount: Int = 0
-
-    /// While the caches of rows and elements have all that is asked for, the file's pages only repeat them.
-    private static let unusedCountOfRelease: Int = 2
 
     /// The table's writer has opened the file before, so the file is complete.
     init(path: String, isMapped: Bool = false, vfs: String?) {
@@ -51,8 +46,6 @@ final class StoredRows {
     }
 
     func fitCache(byteCount: Int) throws(SQLiteError) {
-        unusedCount += 1
-        if unusedCount == Self.unusedCountOfRelease { reader?.connection.releaseCache() }
         guard byteCount != cacheBytes else { return }
         cacheBytes = byteCount
         try reader?.connection.limitCache(byteCount: byteCount)
@@ -81,7 +74,6 @@ final class StoredRows {
 
     /// The reader for one look-up.
     func opened() throws(SQLiteError) -> RowReader {
-        unusedCount = 0
         if let reader, hasBegun || !isReading { return reader }
         let reader = if let reader { reader } else { try RowReader(path: path, isMapped: isMapped, cacheBytes: cacheBytes, vfs: vfs) }
         if let state = closedAt.take() { try reader.check(isAtLeast: state) }

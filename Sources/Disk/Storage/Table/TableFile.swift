@@ -28,8 +28,6 @@ struct TableFile: ~Copyable {
     /// How many passes of the scrub in a row have found the table unchanged.
     private var idlePasses = 0
     private var scrubbedUpTo = Slot.none
-    /// The scrub's steps since the last batch.
-    private var idleSteps: Int = 0
     /// Batches that are not written yet, in order, because an obstacle prevents the first.
     var waiting: [TableBatch] = []
     let gate: LogGate
@@ -37,8 +35,6 @@ struct TableFile: ~Copyable {
     var hasRemovedCollections = true
     private var watch: FileWatch
     private var cacheBytes = DatabaseKind.table.cacheBytes
-
-    private static let idleStepsOfRelease: Int = 100
 
     /// Opens the table, and creates it if there is none. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not what the
     /// ledger's own table has to be; it can be made again then.
@@ -142,9 +138,6 @@ struct TableFile: ~Copyable {
     /// before.
     mutating func scrubSomeRows() throws(StorageError) -> Int64 {
         let isThrough = try stored(path) { () throws(SQLiteError) in try scrub.step() }
-        idleSteps += 1
-        // Only batches gain from cached pages.
-        if idleSteps.isMultiple(of: Self.idleStepsOfRelease) { connection.releaseCache() }
         guard isThrough else { return 1 }
         idlePasses = scrubbedUpTo == committedUpTo ? idlePasses + 1 : 0
         if idlePasses > 0 { connection.releaseCache() }
@@ -179,7 +172,6 @@ struct TableFile: ~Copyable {
             try batch.state.update(with: updateState)
             try transaction.commit()
             state = batch.state
-            idleSteps = 0
             if !batch.rows.removedCollections.isEmpty { hasRemovedCollections = true }
             return nil
         } catch {

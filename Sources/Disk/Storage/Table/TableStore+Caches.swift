@@ -2,6 +2,9 @@ import SQLite
 
 /// Keeps a table's caches within its share of the node's memory.
 extension TableStore {
+    /// Less is not worth a walk through the heap.
+    private static let releasedBytesMin = 4 << 20
+
     func noteUse() {
         guard let share = writer.share, share.noteUse() else { return }
         executor.enqueue { [self] in review(share) }
@@ -16,7 +19,7 @@ extension TableStore {
             try table.fitCaches(byteCount: share.byteCount, isIdle: !goesOn)
             return goesOn
         }
-        FreeMemory.giveBackSoon(afterFreeing: CacheBudget.kindCount * (before - share.byteCount))
+        if before - share.byteCount >= Self.releasedBytesMin { FreeMemory.giveBackSoon() }
         if goesOn == true { executor.enqueue(after: CacheShare.reviewInterval) { [weak self] in self?.review(share) } }
     }
 }

@@ -17,7 +17,6 @@ package final class TableStore: TablePort, Sendable {
     private let viewReader: ViewReader
     let prefetch: RowPrefetch?
     private let reportsChanges = Atomic(false)
-    private let isAwaited: Atomic<Bool> = Atomic(false)
     private let appliedKeyCount: Atomic<UInt64> = Atomic(0)
     /// Whether a flush for `makeDurable` is under way.
     private let isFlushing = Atomic(false)
@@ -65,7 +64,7 @@ package final class TableStore: TablePort, Sendable {
         // An election alone must not give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
-        takeSoon(.apply(entries), isAwaited: isAwaited.load(ordering: .relaxed)) {
+        takeSoon(.apply(entries)) {
             entries.compactMap { if case .command(let bytes) = $0.entry.content { SessionCommand.firstKey(in: bytes) } else { nil } }
         }
     }
@@ -77,17 +76,14 @@ package final class TableStore: TablePort, Sendable {
     package func read(_ queries: [Query], at time: ReadTime) {
         noteUse()
         guard !queries.isEmpty, !readInline(queries, at: time) else { return }
-        takeSoon(.read(queries, time), isAwaited: true) { queries.compactMap(\.keys.all.first) }
+        takeSoon(.read(queries, time)) { queries.compactMap(\.keys.all.first) }
     }
 
-    /// `keys` are those that the work will look up first. Fetching them costs CPU, and pays only if a client waits or the table falls behind.
-    private func takeSoon(_ work: TableWork, isAwaited: Bool, keys: () -> [Key]) {
-        let isFetched: Bool = prefetch?.isWanted == true && (isAwaited || !executor.readIfIdle { true })
+    /// `keys` are those that the work will look up first.
+    private func takeSoon(_ work: TableWork, keys: () -> [Key]) {
         executor.enqueue { [self] in prefetch?.watching { take([work]) } ?? take([work]) }
-        if isFetched { prefetch?.fetch(keys()) }
+        if let prefetch, prefetch.isWanted { prefetch.fetch(keys()) }
     }
-
-    package func setAwaited(_ isAwaited: Bool) { self.isAwaited.store(isAwaited, ordering: .relaxed) }
 
     package func dropReads(keeping count: Int) { executor.enqueue { [self] in take([.dropReads(keeping: count)]) } }
 
